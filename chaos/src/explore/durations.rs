@@ -11,6 +11,8 @@ const RECENT_RUNS: usize = 7;
 pub(super) struct Durations {
     /// For each recent run, the seconds beyond its traffic, and the seconds per unit of effort.
     recent: VecDeque<[f64; 2]>,
+    /// The fastest restart of each recent run that had one.
+    restarts: VecDeque<Duration>,
     /// The most real time that a simulated run without a saturating load took.
     pub longest: Duration,
 }
@@ -22,6 +24,15 @@ impl Durations {
             took.as_secs_f64() / trial.candidate.effort(),
         ]);
         self.recent.truncate(RECENT_RUNS);
+    }
+
+    /// Adds the fastest restart of a run, and returns the median.
+    pub fn add_restart(&mut self, fastest: Duration) -> Duration {
+        self.restarts.push_front(fastest);
+        self.restarts.truncate(RECENT_RUNS);
+        let mut sorted = Vec::from(self.restarts.clone());
+        sorted.sort_unstable();
+        sorted[sorted.len() / 2]
     }
 
     /// In real time, a run takes its traffic and an overhead. A simulation takes time in proportion to its work.

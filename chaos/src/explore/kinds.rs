@@ -6,7 +6,7 @@ use rand::RngExt;
 use super::Explorer;
 use super::summary::KindStatus;
 use crate::fault::power_off::POWER_OFF;
-use crate::fault::{FaultKind, SearchProfile, SelectorKind};
+use crate::fault::{FaultKind, HealPolicy, SearchProfile, SelectorKind};
 use crate::system::System;
 
 /// A kind is idle if this many injections have all had no effect. It is then used in this share of the runs.
@@ -17,6 +17,14 @@ const IDLE_SHARE: f64 = 0.1;
 /// of a write, so such a kind is never combined.
 pub(super) fn is_destructive(kind: &FaultKind) -> bool {
     kind.default_effect().is_permanent()
+}
+
+/// Whether the kind ends the processes of its servers.
+pub(super) fn restarts(kind: &FaultKind) -> bool {
+    !matches!(
+        kind.default_effect().heal_policy(),
+        HealPolicy::Healed | HealPolicy::AtOnce
+    )
 }
 
 /// The explored kinds that are destructive, or else all others, with their weights.

@@ -164,7 +164,8 @@ impl Explorer {
         )
     }
 
-    /// A plan from the first source that has one: an open obligation if its run `fits`, the `preferred` source, or the generator.
+    /// A plan from the first source that has one: the survey, an open obligation, the `preferred` source, or the generator. Only
+    /// the last need not `fit`.
     fn search_with(
         &self,
         number: u64,
@@ -189,19 +190,18 @@ impl Explorer {
             }
             .generate(name.clone(), &self.combinations)
         };
-        self.proposal(number)
-            .and_then(generate)
-            .filter(fits)
-            .or_else(|| {
-                match preferred {
-                    Source::Survey => profile.survey(name.clone(), &sweep_limits),
-                    Source::Events => self.sweep(name.clone(), false, &sweep_limits),
-                    Source::Failpoints => self.sweep(name.clone(), true, &sweep_limits),
-                    Source::Generator => None,
-                }
-                .filter(fits)
-            })
-            .or_else(|| generate(Request::default()))
+        let swept = |source| match source {
+            Source::Survey => profile.survey(name.clone(), &sweep_limits),
+            Source::Events => self.sweep(name.clone(), false, &sweep_limits),
+            Source::Failpoints => self.sweep(name.clone(), true, &sweep_limits),
+            Source::Generator => None,
+        };
+        let proposed = || self.proposal(number).and_then(generate).filter(fits);
+        match preferred {
+            Source::Survey => swept(preferred).filter(fits).or_else(proposed),
+            _ => proposed().or_else(|| swept(preferred).filter(fits)),
+        }
+        .or_else(|| generate(Request::default()))
     }
 
     pub fn subject(&self) -> &Subject {

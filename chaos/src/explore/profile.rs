@@ -61,6 +61,11 @@ impl Profile {
         }
     }
 
+    pub fn workloads_with_modes(&self) -> Vec<(Model, Mode)> {
+        let with_modes = |&model| (self.modes_of(model).into_iter()).map(move |mode| (model, mode));
+        self.workloads.iter().flat_map(with_modes).collect()
+    }
+
     /// An independent random stream for each trial, so that a plan does not depend on the order of the runs.
     pub fn rng(&self, trial_name: &str) -> ChaCha8Rng {
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed);

@@ -130,12 +130,7 @@ impl Explorer {
                 kind,
                 ..
             } => {
-                let mut workloads = profile.workloads.iter().flat_map(|&model| {
-                    profile
-                        .modes_of(model)
-                        .into_iter()
-                        .map(move |mode| (model, mode))
-                });
+                let mut workloads = profile.workloads_with_modes().into_iter();
                 let kind = match kind {
                     Some(kind) => Some(*profile.kinds.get(kind.as_str())?),
                     None => None,

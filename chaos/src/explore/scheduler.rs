@@ -6,6 +6,7 @@
 use std::task::Poll;
 use std::time::Duration;
 
+use super::corpus::Progress;
 use super::generate::fresh::Limits;
 use super::kinds::profile;
 use super::modes::Mode;
@@ -21,8 +22,7 @@ const CALIBRATION_ONE_IN: u32 = 5;
 const MEASUREMENT_ONE_IN: u32 = 2;
 /// The search waits for this many attempts to measure the failover time.
 const FAILOVER_ATTEMPTS: usize = 2;
-/// The shares of the search's cost for sweeps, and for saturating runs.
-const SWEEP_SHARE: f64 = 0.55;
+/// The share of the search's cost for saturating runs.
 const SATURATION_SHARE: f64 = 0.15;
 /// The share of a simulated search for failpoints: if functions are known, and with only clock reads.
 const FAILPOINT_SHARES: [f64; 2] = [0.45, 0.25];
@@ -381,7 +381,7 @@ impl Scheduler {
             && costs.failpoints <= failpoint_share * (ordinary + costs.saturated + costs.failpoints)
         {
             Source::Failpoints
-        } else if costs.swept < SWEEP_SHARE * ordinary {
+        } else if costs.swept < sweep_share(explorer) * ordinary {
             Source::Events
         } else {
             Source::Generator
@@ -394,7 +394,7 @@ impl Scheduler {
             .filter_map(|number| explorer.search_with(number, source, limits.clone(), &fits))
             .find(fits)?;
         self.numbers = Some(numbers);
-        self.has_surveyed |= matches!(source, Source::Survey) && trial.need.is_none();
+        self.has_surveyed |= matches!(source, Source::Survey);
         Some(trial)
     }
 }
@@ -414,6 +414,15 @@ impl Costs {
             Some(_) => self.swept += cost,
             None => self.fresh += cost,
         }
+    }
+}
+
+/// The share of the search's cost for sweeps. The rest goes to the strategies that combine faults.
+fn sweep_share(explorer: &Explorer) -> f64 {
+    match explorer.corpus.progress(&explorer.profile.kinds) {
+        Progress::UnmetEvents => 0.75,
+        Progress::UntriedPairs => 0.45,
+        Progress::Covered => 0.25,
     }
 }
 

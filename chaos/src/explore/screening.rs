@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Explorer;
-use super::kinds::is_destructive;
+use super::kinds::{is_destructive, restarts};
 use super::modes::Mode;
 use super::queue::Rank;
 use super::review::decisions::has_open_check;
@@ -17,9 +17,9 @@ use super::subject::weight;
 use super::summary::evidence::ModeStatus;
 use super::timing::Timing;
 use super::trial::{Purpose, Trial};
+use crate::fault::FaultKind;
 use crate::fault::kill::KILL;
 use crate::fault::partition::PARTITION;
-use crate::fault::{FaultKind, HealPolicy};
 use crate::plan::Plan;
 use crate::result::RunResult;
 use crate::workload::Model;
@@ -51,10 +51,6 @@ impl Trial {
         let mut kinds = FaultKind::explored().into_iter().map(|(kind, _)| kind);
         kinds.find(|kind| self.purpose == Purpose::Alone(kind.name))
     }
-}
-
-fn restarts(kind: &FaultKind) -> bool {
-    kind.default_effect().heal_policy() != HealPolicy::Healed
 }
 
 impl Explorer {
@@ -120,7 +116,7 @@ impl Explorer {
                 length += self.try_kind(
                     &mut schedule,
                     kind,
-                    self.profile.timing.restart < SLOW_RESTART,
+                    self.profile.timing.usual_restart() < SLOW_RESTART,
                 );
                 continue;
             }
@@ -173,17 +169,25 @@ impl Explorer {
 
     /// Takes a screening with evidence and without a violation as the result of the trials that it replaces.
     pub(super) fn accept_screening(&mut self, trial: &Trial, plan: &Plan, result: &RunResult) {
-        for replaced in self
+        let all = self
             .screenings
             .replaced
             .remove(&trial.first_name)
-            .unwrap_or_default()
-        {
+            .unwrap_or_default();
+        let is_tried = |kind| has_fired(kind, plan, result) && !has_open_check(result);
+        // A slow restart leaves no time for the later kinds. They share another screening, which has fewer kinds than this one.
+        let has_progress = all.iter().filter_map(Trial::single_kind).any(is_tried);
+        let rank = if has_progress {
+            Rank::Postponed
+        } else {
+            Rank::Required
+        };
+        for replaced in all {
             match replaced.single_kind() {
-                Some(kind) if has_fired(kind, plan, result) && !has_open_check(result) => {
+                Some(kind) if is_tried(kind) => {
                     self.report.evidence.untried_kinds.remove(kind.name);
                 }
-                Some(_) => self.queue.add(Rank::Required, [replaced]),
+                Some(_) => self.queue.add(rank, [replaced]),
                 None if replaced.candidate.mode != Mode::Plain => self.record_mode(&replaced, true),
                 None => {
                     self.note_tried(&replaced, None);

@@ -8,8 +8,9 @@ pub(super) struct Timing {
     /// The failover time after a crash of the leader, and after a partition, which only timeouts detect.
     pub after_crash: Option<Duration>,
     pub after_partition: Option<Duration>,
-    /// The time until a restarted server is ready.
+    /// The time until a restarted server is ready: in the calibration, and in recent runs, which compete for the cores.
     pub restart: Duration,
+    pub recent_restart: Duration,
     /// The time that a run takes beyond its traffic, most of which is the cluster's start.
     pub overhead: Duration,
     /// The time that the description allows a server to start.
@@ -76,6 +77,11 @@ impl Timing {
         };
         let low = low.clamp(Self::MIN_PACE, Self::MAX_PACE);
         (low.as_secs_f64(), high.clamp(low, low * 3).as_secs_f64())
+    }
+
+    /// The time that a plan allows for a restart.
+    pub fn usual_restart(&self) -> Duration {
+        self.restart.max(self.recent_restart)
     }
 
     /// A generous limit for a start that goes as the first one did.

@@ -77,6 +77,17 @@ impl Trial {
         }
     }
 
+    /// A new trial that repeats this one with the next seed.
+    pub(super) fn reseeded(&self, purpose: Purpose) -> Trial {
+        let mut next = Trial::new(
+            format!("{}-again", self.name),
+            purpose,
+            self.candidate.clone(),
+        );
+        next.candidate.seed += 1;
+        next
+    }
+
     /// This trial with `factor` times the limit for recovery.
     pub(super) fn with_longer_settle(&self, factor: u32) -> Trial {
         let mut longer = self.clone();

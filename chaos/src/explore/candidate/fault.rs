@@ -93,6 +93,7 @@ impl When {
             Cause::Event(Event::Output(text), server) => watched("prints", server, text),
             Cause::Event(Event::File(key, files), server) => watched(key, server, files),
             Cause::Event(Event::Assertion(id), server) => watched("reaches", server, id),
+            Cause::Event(Event::Ready, server) => format!("ready: {server}"),
             Cause::Event(Event::Failpoint(failpoint), server) => {
                 let entries = failpoint.entries(server).into_iter();
                 Vec::from_iter(entries.map(|(key, value)| format!("{key}: {value}"))).join(", ")

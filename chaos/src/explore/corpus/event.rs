@@ -21,6 +21,8 @@ pub(in crate::explore) enum Event {
     Assertion(String),
     Failpoint(Failpoint),
     LeaderChange,
+    /// The end of a restart.
+    Ready,
     Action(String),
 }
 
@@ -80,6 +82,7 @@ impl fmt::Display for Event {
             Event::Assertion(id) => write!(f, "reaches `{id}`"),
             Event::Failpoint(failpoint) => write!(f, "{failpoint}"),
             Event::LeaderChange => f.write_str("becomes the leader"),
+            Event::Ready => f.write_str("becomes ready again"),
             Event::Action(name) => write!(f, "runs `{name}`"),
         }
     }

@@ -11,7 +11,8 @@ use crate::explore::candidate::{Candidate, Probe};
 use crate::explore::queue::Rank;
 use crate::explore::summary::Origin;
 use crate::explore::trial::{Purpose, Trial};
-use crate::plan::{self, Plan, Traffic, emit};
+use crate::plan::{self, Plan, emit};
+use crate::shrink::flaky::traffic_end;
 use crate::workload::Model;
 
 /// The strategy under which reports count these repetitions.
@@ -80,12 +81,7 @@ impl Explorer {
         is_allowed.then(|| Candidate {
             servers: plan.cluster.servers,
             seed: plan.seed.unwrap_or_default(),
-            length: plan
-                .traffic
-                .iter()
-                .map(Traffic::ends)
-                .max()
-                .unwrap_or_default(),
+            length: traffic_end(&plan),
             probe: plan.expect.recovered_within.map(|limit| Probe {
                 length: Default::default(),
                 limit,
@@ -158,12 +154,6 @@ impl Explorer {
             failing.remove(signature);
             return None;
         }
-        let mut next = Trial::new(
-            format!("{}-again", trial.name),
-            trial.purpose,
-            trial.candidate.clone(),
-        );
-        next.candidate.seed += 1;
-        Some(next)
+        Some(trial.reseeded(trial.purpose))
     }
 }

@@ -70,6 +70,7 @@ pub(in crate::explore) struct Pair {
     pub firings: u32,
     /// Whether that last sweep was violated, or the fault did not fire or had no effect. The pair is then not repeated out of turn.
     pub is_deferred: bool,
+    pub was_violated: bool,
 }
 
 /// A pair that a fault of a candidate tries.
@@ -103,6 +104,16 @@ impl Entry {
         self.stimuli.insert(0, stimulus);
         self.stimuli.sort_by_key(Stimulus::rank);
         self.stimuli.truncate(MAX_STIMULI);
+    }
+
+    /// The faults that have taken effect at it.
+    pub fn firings(&self) -> u32 {
+        (self.pairs.values()).fold(0, |sum, pair| sum.saturating_add(pair.firings))
+    }
+
+    /// The times in a row that even its best stimulus failed to cause it.
+    pub fn misses(&self) -> u32 {
+        self.stimuli.first().map_or(0, |best| best.misses)
     }
 
     /// Whether the load alone causes it.
@@ -181,6 +192,7 @@ impl Ledger {
                 turn: self.turn,
                 firings: pair.firings + u32::from(is_effective),
                 is_deferred: is_violated || !is_effective,
+                was_violated: is_violated,
             };
             if *outcome == AimOutcome::NeverFired && !is_violated {
                 entry.was_missed = true;

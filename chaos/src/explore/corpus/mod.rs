@@ -11,18 +11,30 @@ pub(super) mod vocabulary;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Explorer;
+use super::generate::episodes::CLOCK_SHARE;
 use super::trial::{Attempt, Purpose, Trial};
+use crate::fault::FaultKind;
 use crate::plan::Failpoint;
 use event::Event;
-use ledger::Ledger;
+use ledger::{Entry, Ledger};
 use vocabulary::Vocabulary;
 
 /// The weight of an event that the user has named.
-const NAMED_INTEREST: f64 = 16.0;
-/// The weight of clock reads. That of all functions together is 1.
-const CLOCK_INTEREST: f64 = 0.08;
+pub(super) const NAMED_INTEREST: f64 = 16.0;
+/// A stage of the sweeps goes on while more than one in this many events waits for it.
+const BACKLOG_ONE_IN: usize = 8;
 /// Of the lines that only the leader prints, those with these words are more likely to announce its victory.
 const VICTORY_WORDS: [&str; 6] = ["lead", "won", "wins", "elected", "primary", "master"];
+
+/// The stage that the sweeps have reached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// Many events have met no fault.
+    UnmetEvents,
+    /// Many events still wait for a kind that declares more than the least weight for them.
+    UntriedPairs,
+    Covered,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Corpus {
@@ -95,6 +107,31 @@ impl Corpus {
         self.in_progress
             .get(event)
             .is_some_and(|kinds| kinds.contains(kind))
+    }
+
+    /// Events of a single run, and those that sweeps failed to cause, do not count.
+    pub fn progress(&self, kinds: &BTreeSet<&str>) -> Progress {
+        let events = self.ledger.events.iter();
+        let recurring = events.filter(|(event, entry)| !event.is_failpoint() && entry.runs > 1);
+        let are_many = |is_waiting: &dyn Fn(&Event, &Entry) -> bool| {
+            let waiting = (recurring.clone())
+                .filter(|(event, entry)| entry.misses() == 0 && is_waiting(event, entry));
+            waiting.count() * BACKLOG_ONE_IN > recurring.clone().count()
+        };
+        let mut favoured = FaultKind::explored();
+        favoured.retain(|(kind, _)| kinds.contains(kind.name));
+        let lacks_pair = |event: &Event, entry: &Entry| {
+            (favoured.iter()).any(|(kind, profile)| {
+                entry.weight(event, kind, profile) > 1 && !entry.pairs.contains_key(kind.name)
+            })
+        };
+        if are_many(&|_, entry| entry.firings() == 0) {
+            Progress::UnmetEvents
+        } else if are_many(&lacks_pair) {
+            Progress::UntriedPairs
+        } else {
+            Progress::Covered
+        }
     }
 
     pub fn has_functions(&self) -> bool {
@@ -195,7 +232,7 @@ impl Explorer {
             return;
         }
         if self.profile.allows_failpoints() {
-            vocabulary.add_failpoint(Failpoint::ClockRead, 0, CLOCK_INTEREST);
+            vocabulary.add_failpoint(Failpoint::ClockRead, 0, CLOCK_SHARE);
         }
         let named = self.profile.subject.base.named_events();
         self.corpus.add(trial, &vocabulary, |event| {

@@ -1,15 +1,15 @@
 //! The order in which sweeps try the pairs.
 //!
 //! Pairs wait in a queue: first those that no sweep has aimed at, and then the others by their last turn. Among equals, the kinds
-//! take turns in proportion to their declared weights, and an event gives way to the others with each kind that it has had.
+//! take turns in proportion to their declared weights, and an event gives way to the others with each fault that has met it.
 //! Failpoints are too many for any search to try them all, so their pairs compete by weight alone until they are deferred.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::Corpus;
 use super::event::Event;
 use super::ledger::Entry;
+use super::{Corpus, NAMED_INTEREST};
 use crate::fault::FaultKind;
 use crate::fnv::fnv1a;
 use crate::plan::Failpoint;
@@ -41,6 +41,14 @@ pub(in crate::explore) struct Waiting<'a> {
     cost: f64,
 }
 
+impl Waiting<'_> {
+    /// Whether sweeps may repeat the pair out of turn: the user has named its event, and it shows no known violation.
+    pub fn is_repeatable(&self) -> bool {
+        let pair = self.entry.pairs.get(self.kind.name);
+        self.entry.interest >= NAMED_INTEREST && pair.is_none_or(|pair| !pair.was_violated)
+    }
+}
+
 impl Corpus {
     /// The pairs of the kind whose turn it is, in their order.
     pub(in crate::explore) fn queue(
@@ -56,7 +64,12 @@ impl Corpus {
                 continue;
             }
             let cost = event_cost(event, entry, rng);
-            let hash = fnv1a(event.to_string().into_bytes());
+            let [shard, shards] = selection.shard.map(u64::from);
+            let hash = if shards > 1 {
+                fnv1a(event.to_string().into_bytes())
+            } else {
+                0
+            };
             for &kind in &selection.kinds {
                 let weight = kind
                     .search
@@ -78,7 +91,6 @@ impl Corpus {
                     .sweeps
                     .get(kind.name)
                     .map_or(0, |counts| counts[usize::from(selection.at_failpoints)]);
-                let [shard, shards] = selection.shard.map(u64::from);
                 queue.push(Waiting {
                     event,
                     entry,
@@ -105,12 +117,8 @@ impl Corpus {
 
 /// The inverse of an event's weight, with some noise.
 fn event_cost(event: &Event, entry: &Entry, rng: &mut ChaCha8Rng) -> f64 {
-    let aims = entry
-        .pairs
-        .values()
-        .map(|pair| pair.firings.max(1))
-        .sum::<u32>();
-    let cost = f64::from(1 + aims).powi(2) / entry.interest;
+    let cost =
+        (1.0 + f64::from(entry.firings()) + f64::from(entry.misses())).powi(2) / entry.interest;
     if event.is_failpoint() {
         // Names say little about thousands of functions, so these are sampled by weight (Efraimidis and Spirakis 2006).
         return cost * -(1.0 - rng.random::<f64>()).ln();

@@ -5,9 +5,10 @@ use std::cmp::Reverse;
 use serde::{Deserialize, Serialize};
 
 use crate::explore::generate::traffic::Volume;
+use crate::explore::kinds::restarts;
 use crate::explore::review::reached::absent_servers;
-use crate::fault::FaultEffect;
 use crate::fault::pause::PAUSE;
+use crate::fault::{FaultEffect, FaultKind};
 use crate::plan::Plan;
 use crate::result::RunResult;
 
@@ -46,7 +47,6 @@ pub(in crate::explore) struct Stimulus {
     pub count: u32,
     /// The number of the run, and the event's time in it.
     pub moment: (u64, f64),
-    pub servers: u16,
     pub volume: Volume,
     /// The runs in which such faults caused the event, and the repetitions since then that did not.
     pub hits: u32,
@@ -104,8 +104,16 @@ impl Injection {
     }
 
     /// The time at which its servers were ready again.
-    fn end(&self) -> f64 {
+    pub fn end(&self) -> f64 {
         self.at + self.lasts + self.ready
+    }
+
+    pub fn restarts(&self) -> bool {
+        FaultKind::by_name(&self.kind).is_some_and(restarts)
+    }
+
+    fn hits_one(&self) -> bool {
+        self.target != "servers" && !self.target.contains(',')
     }
 
     fn is_like(&self, other: &Injection) -> bool {
@@ -158,18 +166,26 @@ impl Stimulus {
     /// Whether it should also cause the events of `other`: it has each of those faults, for at least about as long.
     pub fn covers(&self, other: &Stimulus) -> bool {
         let has = |wanted: &Injection| {
-            (self.faults.iter()).any(|own| own.is_like(wanted) && own.lasts * 2.0 >= wanted.lasts)
+            (self.faults.iter()).any(|own| own.is_like(wanted) && own.lasts * 1.5 >= wanted.lasts)
         };
         self.faults.is_empty() == other.faults.is_empty() && other.faults.iter().all(has)
     }
 
     /// Whether one run had both events within this many seconds.
-    pub fn is_near(&self, (run, time): (u64, f64), seconds: f64) -> bool {
-        self.moment.0 == run && (self.moment.1 - time).abs() < seconds
+    pub fn is_near(&self, other: &Stimulus, seconds: f64) -> bool {
+        self.moment.0 == other.moment.0 && (self.moment.1 - other.moment.1).abs() < seconds
     }
 
-    /// Lower is better: reliable, simple, independent of which server leads, and common.
-    pub fn rank(&self) -> (u32, usize, bool, Reverse<u32>) {
+    /// The restarts that it takes, roughly. Those cost most of the processor time.
+    pub fn restarts(&self) -> usize {
+        let crashes = self.faults.iter().filter(|fault| fault.restarts());
+        crashes
+            .map(|fault| if fault.hits_one() { 1 } else { 3 })
+            .sum()
+    }
+
+    /// Lower is better: reliable, simple, seen twice, cheap, independent of which server leads, and common.
+    pub fn rank(&self) -> (u32, usize, bool, usize, bool, Reverse<u32>) {
         let has_names = self
             .faults
             .iter()
@@ -177,6 +193,8 @@ impl Stimulus {
         (
             self.misses,
             self.faults.len(),
+            self.hits == 0,
+            self.restarts(),
             has_names,
             Reverse(self.hits),
         )

@@ -111,13 +111,13 @@ impl Vocabulary {
         let groups = times.chunk_by(|one, other| earlier(*one) == earlier(*other));
         let stimuli = groups.map(|times| {
             let (first, mut faults) = (times[0], &self.injections[..earlier(times[0])]);
-            if let Event::Action(_) = event {
-                faults = self
-                    .injections
-                    .iter()
-                    .find(|fault| fault.at == first && fault.action.is_some())
-                    .map_or(faults, std::slice::from_ref);
-            }
+            // These events belong to one fault.
+            let own = self.injections.iter().find(|fault| match event {
+                Event::Action(_) => fault.action.is_some() && fault.at == first,
+                Event::Ready => fault.restarts() && fault.end() == first,
+                _ => false,
+            });
+            faults = own.map_or(faults, std::slice::from_ref);
             let recurs = event.is_failpoint()
                 || times.len() >= RECURRENCE.0
                 || times[times.len() - 1] - first >= RECURRENCE.1;
@@ -125,7 +125,6 @@ impl Vocabulary {
                 is_recurring: faults.is_empty() && recurs,
                 count: times.len() as u32,
                 moment: (run, first),
-                servers: candidate.servers,
                 volume: candidate.volume,
                 ..Stimulus::of_event(faults, first, candidate.pace)
             }
@@ -190,14 +189,21 @@ impl Vocabulary {
         output: impl Iterator<Item = (Option<u64>, &'a str)>,
         named: &[&'a str],
     ) {
-        // An indented line continues an earlier one, as in a stack trace.
-        let lines = output
-            .filter(|(_, line)| !line.starts_with('\t'))
-            .filter_map(|(at_us, line)| {
-                let own = named.iter().copied().find(|text| line.contains(text));
-                Some((at_us, own.or_else(|| literal_text(line))?))
-            });
-        let lines = Vec::from_iter(lines);
+        let mut output = output.peekable();
+        let mut lines = Vec::new();
+        while let Some((at_us, line)) = output.next() {
+            let is_indented = |line: &str| line.starts_with('\t');
+            // A stack trace, with its first line, only continues an earlier message.
+            let is_trace =
+                is_indented(line) || output.peek().is_some_and(|(_, next)| is_indented(next));
+            let own = named.iter().copied().find(|text| line.contains(text));
+            let text = if is_trace {
+                own
+            } else {
+                own.or_else(|| literal_text(line))
+            };
+            lines.extend(text.map(|text| (at_us, text)));
+        }
         let mut seen: BTreeMap<&str, (u64, Vec<u64>)> = BTreeMap::new();
         // Lines that are printed together are one moment, so a few of them stand for all.
         let burst_of = |at_us: Option<u64>| at_us.map(|us| us / (RESOLUTION * 1e6) as u64);
@@ -313,14 +319,14 @@ pub fn observe(
     }
     vocabulary.injections = Injection::of_run(plan, result, &leaders);
     for fault in vocabulary.injections.clone() {
-        if let Some(name) = fault.action {
-            vocabulary.add(Event::Action(name.clone()), 1);
-            vocabulary
-                .times
-                .entry(Event::Action(name))
-                .or_default()
-                .push(fault.at);
-        }
+        let (event, time) = match &fault.action {
+            Some(name) => (Event::Action(name.clone()), fault.at),
+            None if fault.restarts() => (Event::Ready, fault.end()),
+            None => continue,
+        };
+        vocabulary.add(event.clone(), 1);
+        let times = vocabulary.times.entry(event).or_default();
+        times.insert(times.partition_point(|earlier| *earlier < time), time);
     }
     vocabulary
 }

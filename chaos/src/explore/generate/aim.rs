@@ -4,11 +4,11 @@ use super::schedule::Schedule;
 use crate::explore::candidate::fault::{Action, Cause, When};
 use crate::explore::corpus::event::Event;
 use crate::explore::corpus::ledger::Aim;
-use crate::explore::kinds::profile;
+use crate::explore::kinds::{profile, restarts};
+use crate::fault::FaultKind;
 use crate::fault::partition::PARTITION;
 use crate::fault::pause::PAUSE;
 use crate::fault::stall::STALL;
-use crate::fault::{FaultKind, HealPolicy};
 use crate::plan::Failpoint;
 
 /// The server that fired a trigger.
@@ -29,31 +29,23 @@ pub(super) struct Scope {
     pub is_varied: bool,
 }
 
-/// Whether the kind ends the processes of its servers.
-pub(in crate::explore) fn restarts(kind: &FaultKind) -> bool {
-    !matches!(
-        kind.default_effect().heal_policy(),
-        HealPolicy::Healed | HealPolicy::AtOnce
-    )
-}
-
 impl Schedule {
-    /// Adds the fault of an aim, armed at `from`. An action in progress has begun then, on `action_target`. Returns the paces from
+    /// Adds the fault of an aim, armed at `from`. Its stimulus begins then, on `first_target`. Returns the paces from
     /// the event to the heal.
     pub(super) fn add_aim(
         &mut self,
         aim: Aim,
         kind: &'static FaultKind,
-        (from, action_target): (f64, Option<&str>),
+        (from, first_target): (f64, Option<&str>),
         scope: &Scope,
     ) -> f64 {
         let (event, declared) = (aim.event.clone(), profile(kind));
         let hits_all = scope.victim.is_none()
             && declared.hits_all
             && self.chance(ALL_SERVERS_SHARES[usize::from(scope.is_varied)]);
-        let target = match (&event, action_target) {
+        let target = match (&event, first_target) {
             _ if hits_all => "servers",
-            (Event::Action(_), Some(target)) => target,
+            (Event::Action(_) | Event::Ready, Some(target)) => target,
             (Event::LeaderChange, _) => "leader",
             _ => TRIGGER,
         };
@@ -61,7 +53,7 @@ impl Schedule {
             self.action(kind, target),
             self.between(declared.lasts_at_event.0, declared.lasts_at_event.1),
         );
-        let mut when = self.trigger(&aim, scope).armed_at(from);
+        let mut when = self.trigger(&aim, first_target, scope).armed_at(from);
         let is_held =
             event.is_failpoint() || (matches!(event, Event::File(..)) && self.chance(0.3));
         let stall = (is_held && scope.may_stall).then(|| self.stall_length());
@@ -117,15 +109,16 @@ impl Schedule {
         paces
     }
 
-    fn trigger(&mut self, aim: &Aim, scope: &Scope) -> When {
+    fn trigger(&mut self, aim: &Aim, first_target: Option<&str>, scope: &Scope) -> When {
         let servers = self.servers.len() as f64;
         let mut when = match &aim.event {
             Event::LeaderChange => When::new(Cause::LeaderChanges(1)),
+            Event::Ready => aim.event.on(first_target.unwrap_or("all")),
             event => event.on(scope.victim.as_deref().unwrap_or("any")),
         };
         let occurrences = match &aim.event {
             Event::Failpoint(Failpoint::ClockRead) => MAX_CLOCK_READS,
-            Event::Assertion(_) | Event::LeaderChange => 1.0,
+            Event::Assertion(_) | Event::LeaderChange | Event::Ready => 1.0,
             _ if aim.stimulus.is_recurring => 2.0 * servers + 1.0,
             _ if scope.is_varied => aim.stimulus.count.clamp(1, 8) as f64 + 0.99,
             _ => 1.0,

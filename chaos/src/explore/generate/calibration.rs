@@ -283,7 +283,7 @@ impl Explorer {
             _ => 2.0,
         };
         let paces = if twice { 4.5 + gap } else { 3.5 };
-        paces * schedule.pace + restarts * self.profile.timing.restart.as_secs_f64()
+        paces * schedule.pace + restarts * self.profile.timing.usual_restart().as_secs_f64()
     }
 
     pub(in crate::explore) fn calibration_trial(

@@ -6,12 +6,14 @@ mod calibration;
 pub(super) mod dimensions;
 mod elections;
 pub(super) mod epilogue;
+pub(super) mod episodes;
 pub(super) mod fresh;
 mod orders;
 mod quorums;
 mod scenarios;
 pub(super) mod schedule;
 pub(super) mod strategies;
+mod survey;
 pub(super) mod sweep;
 pub(super) mod traffic;
 mod upgrade;
@@ -62,7 +64,7 @@ impl Profile {
     ) -> Schedule {
         let names = self.subject.servers(servers);
         let mut schedule = Schedule::new(rng, pace, names, self.kinds_at(servers));
-        schedule.restart = self.timing.restart.as_secs_f64() / pace;
+        schedule.restart = self.timing.usual_restart().as_secs_f64() / pace;
         schedule.role_targets = self.subject.role_targets(servers, &[]);
         schedule.has_leader = self.subject.has_leader();
         if self.subject.spares_majority() {

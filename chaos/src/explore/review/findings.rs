@@ -69,10 +69,7 @@ impl Explorer {
             self.report.kind_mut(kind).status = KindStatus::LeftOut;
             return None;
         }
-        let name = format!("{}-again", trial.name);
-        let mut candidate = trial.candidate.clone();
-        candidate.seed += 1;
-        Some(Trial::new(name, Purpose::Alone(kind), candidate))
+        Some(trial.reseeded(Purpose::Alone(kind)))
     }
 
     /// The index of the finding that already covers `new`.

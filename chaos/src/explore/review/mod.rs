@@ -124,17 +124,7 @@ impl Explorer {
         self.count_decisions(trial, plan, result);
         self.note_kind(trial, plan, result);
         (self.report.evidence).clear_suspicion(Some(&trial.first_name));
-        let restarts = result.faults.iter().filter_map(|fault| fault.ready_us);
-        if let Some(fastest_us) = restarts.min().filter(|us| *us > 0)
-            && (trial.measures_failover() || self.report.restart_us.is_none())
-        {
-            self.profile.timing.restart = self
-                .profile
-                .timing
-                .restart
-                .max(Duration::from_micros(fastest_us));
-            self.report.restart_us = Some(micros(self.profile.timing.restart));
-        }
+        self.measure_restart(trial, result);
         match trial.purpose {
             Purpose::Baseline => self.profile.timing.overhead = took.saturating_sub(trial.length()),
             Purpose::Failover(_) => {
@@ -208,6 +198,22 @@ impl Explorer {
         }
     }
 
+    /// The fastest restart of a run is the least likely to have waited for other faults.
+    fn measure_restart(&mut self, trial: &Trial, result: &RunResult) {
+        let restarts = result.faults.iter().filter_map(|fault| fault.ready_us);
+        let Some(fastest_us) = restarts.min().filter(|us| *us > 0) else {
+            return;
+        };
+        let (fastest, timing) = (Duration::from_micros(fastest_us), &mut self.profile.timing);
+        if trial.measures_failover() || self.report.restart_us.is_none() {
+            timing.restart = timing.restart.max(fastest);
+            self.report.restart_us = Some(micros(timing.restart));
+        }
+        if self.is_claimed(trial) && result.violated().next().is_none() {
+            self.profile.timing.recent_restart = self.durations.add_restart(fastest);
+        }
+    }
+
     /// Records the times that [`super::measure_failover`] found in a trial, if its purpose was to measure them.
     pub fn record_failover(&mut self, trial: &Trial, times: &[Duration]) {
         let Purpose::Failover(kind) = trial.purpose else {
@@ -253,6 +259,8 @@ impl Explorer {
         let note = match trial.purpose {
             Purpose::Baseline => {
                 self.report.ending = Ending::CouldNotRun;
+                // The notes are then the reasons for the verdict.
+                self.report.notes.clear();
                 return self.report.add_note(reason.to_owned());
             }
             Purpose::Variant => {

@@ -192,7 +192,7 @@ impl Explorer {
 
     fn usual_silence(&self) -> Duration {
         Duration::from_secs_f64(self.profile.timing.pace().1 * USUAL_PACES)
-            + self.profile.timing.restart
+            + self.profile.timing.usual_restart()
     }
 
     fn symptom(&mut self, trial: &Trial, result: &RunResult) -> Option<Symptom> {

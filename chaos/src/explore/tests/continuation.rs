@@ -35,10 +35,10 @@ fn a_search_goes_on_with_the_untried_pairs_and_inherits_no_evidence() {
     );
     second = surveyed(second);
     let later = tried(sweep(&mut second, 7, false, as_planned));
-    assert_eq!(earlier.union(&later).count(), 12, "{earlier:?} {later:?}");
+    assert_eq!(earlier.union(&later).count(), 16, "{earlier:?} {later:?}");
     second.record_pairs();
     let counts = second.report.pairs.expect("pairs");
-    assert_eq!((counts.tried, counts.new), (12, 12 - earlier.len() as u64));
+    assert_eq!((counts.tried, counts.new), (16, 16 - earlier.len() as u64));
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn merged_shards_count_each_pair_once() {
         .summarize_in(&mut report);
     assert_eq!(
         report.pairs.map(|counts| (counts.tried, counts.known)),
-        Some((all.len() as u64, 12))
+        Some((all.len() as u64, 16))
     );
 }
 

@@ -410,6 +410,11 @@ fn literal_text_skips_what_varies() {
             Some("saved snapshot"),
         ),
         ("s1 granted vote term=4 to=s2", Some("granted vote term")),
+        (
+            "58 [main] INFO org.example.core.NodeImpl - Node <10.0.0.1> received a snapshot from 2",
+            Some("received a snapshot from"),
+        ),
+        ("7 org.example.core.Node 8", Some("org.example.core.Node")),
         ("né à 5 über größe", None),
         ("  10.77.0.1 200 OK", None),
         ("", None),

@@ -52,8 +52,9 @@ fn a_required_event_must_occur_in_a_decided_run_of_the_current_release_under_cla
             report.reasons().concat().contains("`restored`"),
             verdict == Verdict::Inconclusive
         );
-        let first = started.iter().find(|it| it.1.is_search()).expect("a run");
-        assert_eq!(first.1.purpose, Purpose::Search("outage"));
+        let searches = started.iter().filter(|it| it.1.is_search());
+        let first = Vec::from_iter(searches.take(2).map(|it| it.1.purpose));
+        assert_eq!(first, ["survey", "outage"].map(Purpose::Search));
     }
 }
 

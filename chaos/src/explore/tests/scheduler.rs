@@ -173,6 +173,41 @@ fn a_violated_screening_is_traced_to_its_kind() {
 }
 
 #[test]
+fn the_kinds_that_a_slow_restart_cut_off_share_another_screening() {
+    let (report, started) = explore(described(3, ""), [1, 30], 1, |plan| {
+        let mut result = holds(plan);
+        if plan.name.starts_with("screening") && kinds_of(plan).contains(&"stop") {
+            for row in &mut result.faults[1..] {
+                (row.bit, row.resolved) = (false, Vec::new());
+            }
+        }
+        result
+    });
+    assert!(report.evidence.untried_kinds.is_empty());
+    let alone = Vec::from_iter(started.iter().filter_map(|(_, trial)| trial.single_kind()));
+    let is_essential =
+        |kind: &&crate::fault::FaultKind| kind.search.is_some_and(|it| it.is_essential);
+    assert!(alone.iter().all(is_essential), "{alone:?}");
+}
+
+#[test]
+fn plans_allow_for_the_restarts_of_recent_runs_at_the_same_pace() {
+    let mut explorer = calibrated(described(3, "survives: [kill]"), 1);
+    let mut lengths = Vec::new();
+    for ready_us in [100_000, 9_000_000, 9_000_000] {
+        let trial = alone(&explorer, "kill");
+        lengths.push(trial.length().as_secs());
+        record(&mut explorer, &trial, |plan| {
+            let mut result = holds(plan);
+            result.faults[0].ready_us = Some(ready_us);
+            result
+        });
+    }
+    assert!(lengths[1] < 9 && lengths[2] > 18, "{lengths:?}");
+    assert_eq!(explorer.profile.timing.pace(), (0.4, 0.4));
+}
+
+#[test]
 fn a_screening_without_evidence_clears_no_kind() {
     let (report, _) = explore(built_in("etcd"), [1, 3], 1, |plan| {
         match kinds_of(plan).contains(&"stop") {

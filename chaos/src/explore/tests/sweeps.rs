@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use super::claims::{as_planned, learn_from};
 use super::*;
 use crate::explore::corpus::event::Event;
-use crate::plan::{Arming, Failpoint};
+use crate::explore::corpus::ledger::Pair;
+use crate::explore::corpus::{NAMED_INTEREST, Progress};
+use crate::plan::{Arming, Failpoint, TriggerEvent};
 
 pub(super) const LEADER: &str = "leader: {run: probe}";
 
@@ -83,6 +85,7 @@ fn every_claimed_kind_meets_every_event_and_the_crashes_pauses_partitions_and_re
         "writes `after-kill`",
         "writes `after-partition`",
         "runs `defrag`",
+        "becomes ready again",
     ] {
         for kind in &explorer.profile.kinds {
             assert!(all.contains(&(event.to_owned(), kind)), "{kind} at {event}");
@@ -128,7 +131,7 @@ fn an_aim_is_armed_from_the_start_of_its_stimulus_until_the_end_of_its_episode()
     for (trial, plan) in sweep(&mut explorer, 12, false, as_planned) {
         for (position, aim) in trial.candidate.aims() {
             let Event::File(_, file) = &aim.event else {
-                panic!("{aim:?}")
+                continue;
             };
             let Some(cause) = file.strip_prefix("after-") else {
                 continue;
@@ -185,13 +188,77 @@ fn a_pair_that_was_violated_or_in_vain_waits_for_all_others() {
             }
             others.extend(pairs(&trial));
         }
-        // Three events, and four kinds.
+        // Four events, and four kinds.
         assert_eq!(
             others.len() + deferred.len(),
-            12,
+            16,
             "{deferred:?} before some of the others: {others:?}"
         );
         assert!(explorer.profile.kinds.len() == 4);
+    }
+}
+
+#[test]
+fn a_fault_meets_the_server_that_becomes_ready_again() {
+    let mut explorer = explorer(&format!("{LEADER}, survives: [kill, pause]"));
+    let mut checked = 0;
+    for (trial, plan) in sweep(&mut explorer, 8, false, as_planned) {
+        for (position, _) in trial
+            .candidate
+            .aims()
+            .filter(|(_, aim)| aim.event == Event::Ready)
+        {
+            let trigger = plan.faults[position].when.as_ref().expect("a trigger");
+            let TriggerEvent::Ready(Some(server)) = trigger.event else {
+                panic!("{trigger}")
+            };
+            let mut timed = plan.faults.iter().filter(|fault| fault.when.is_none());
+            let restart = timed.find(|fault| fault.at == trigger.earliest_arming());
+            assert_eq!(
+                restart.expect("a stimulus").spec.to_string(),
+                format!("kill {server}")
+            );
+            checked += 1;
+        }
+    }
+    assert!(checked >= 2, "{checked}");
+}
+
+#[test]
+fn each_episode_repeats_a_named_event_unless_that_was_violated() {
+    let file = |name: &str| Event::File("writes".to_owned(), name.to_owned());
+    for (interest, was_violated, is_repeated) in [
+        (NAMED_INTEREST, false, true),
+        (NAMED_INTEREST, true, false),
+        (NAMED_INTEREST / 2.0, false, false),
+    ] {
+        let mut explorer = explorer("survives: [kill, reset]");
+        let events = &mut explorer.corpus.ledger.events;
+        let mut entry = events[&file("after-kill")].clone();
+        // Simultaneous events need an episode each.
+        *events = (0..9)
+            .map(|number| (file(&format!("f{number}")), entry.clone()))
+            .collect();
+        entry.stimuli.iter_mut().for_each(|it| it.moment.1 += 1.0);
+        entry.interest = interest;
+        let pair = Pair {
+            turn: 1,
+            firings: 0,
+            is_deferred: true,
+            was_violated,
+        };
+        entry.pairs.insert("reset".to_owned(), pair);
+        events.insert(file("named"), entry);
+        explorer
+            .corpus
+            .ledger
+            .sweeps
+            .insert("kill".to_owned(), [99, 0]);
+        let (trial, _) = sweep(&mut explorer, 1, false, as_planned).remove(0);
+        let (named, others): (Vec<_>, Vec<_>) =
+            (trial.candidate.aims()).partition(|(_, aim)| aim.event == file("named"));
+        assert!(others.len() > 2, "{}", trial.body());
+        assert_eq!(named.len(), if is_repeated { others.len() } else { 0 });
     }
 }
 
@@ -236,12 +303,31 @@ fn a_pass_says_how_far_it_got() {
     });
     let (_, verdict) = text.split_once("\nPASS").expect(&text);
     let expected = format!(
-        "tried {tried} of 12 known pairs of event and fault; the rest would take about {} minutes",
-        12 - tried
+        "tried {tried} of 16 known pairs of event and fault; the rest would take about {} minutes",
+        16 - tried
     );
     assert!(
         verdict.contains(&expected) && explorer.report.markdown().contains(&expected),
         "{verdict}"
+    );
+}
+
+#[test]
+fn the_sweeps_reach_each_event_before_they_exhaust_the_pairs() {
+    let mut explorer = explorer("survives: [kill, pause, partition, reset]");
+    let mut stages = Vec::new();
+    for _ in 0..12 {
+        stages.push(explorer.corpus.progress(&explorer.profile.kinds));
+        sweep(&mut explorer, 1, false, as_planned);
+    }
+    stages.dedup();
+    assert_eq!(
+        stages,
+        [
+            Progress::UnmetEvents,
+            Progress::UntriedPairs,
+            Progress::Covered
+        ]
     );
 }
 
@@ -321,6 +407,8 @@ fn a_few_lines_stand_for_those_that_are_printed_with_them() {
         "became the leader",
         "loading the indexes",
         "serving the clients",
+        "java.io.IOException: connection refused",
+        "\tat Store.connect",
     ];
     std::fs::create_dir_all(nodes.join("s1")).expect("created");
     for (name, text) in [

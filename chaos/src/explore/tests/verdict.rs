@@ -400,4 +400,5 @@ fn only_a_baseline_that_does_not_start_means_that_the_search_could_not_run() {
     assert_eq!(explorer.report.verdict(), Verdict::Inconclusive);
     explorer.record_failure(&explorer.baseline(), "s1 exited");
     assert_eq!(explorer.report.verdict(), Verdict::CouldNotRun);
+    assert_eq!(explorer.report.reasons(), ["s1 exited"]);
 }

@@ -1,0 +1,70 @@
+//! Generates the *survey*: the run that shows the first sweeps the events of an ordinary recovery, of an election, and of each action.
+
+use super::fresh::{Limits, TAIL};
+use super::traffic::Volume;
+use crate::explore::corpus::stimulus::{Injection, Stimulus};
+use crate::explore::kinds::restarts;
+use crate::explore::modes::Mode;
+use crate::explore::profile::Profile;
+use crate::explore::trial::Trial;
+use crate::fault::FaultKind;
+use crate::fault::kill::KILL;
+use crate::fault::partition::PARTITION;
+use crate::fault::step::STEP;
+
+impl Profile {
+    pub(in crate::explore) fn survey(&self, name: String, limits: &Limits) -> Option<Trial> {
+        let mut sweep = self.empty_sweep(&name, self.sizes[0], limits, false);
+        let (pace, ready) = (
+            sweep.schedule.pace,
+            self.timing.usual_restart().as_secs_f64(),
+        );
+        let injection = |kind: &FaultKind, target: &str, paces: f64| Injection {
+            kind: kind.name.to_owned(),
+            action: None,
+            armed: None,
+            target: target.to_owned(),
+            at: 0.0,
+            lasts: paces * pace,
+            ready: if restarts(kind) { ready } else { 0.0 },
+        };
+        let [follower, leader] = if sweep.schedule.has_leader && self.sizes[0] > 1 {
+            ["follower", "leader"].map(str::to_owned)
+        } else {
+            [
+                sweep.schedule.any_server(),
+                sweep.schedule.targets().swap_remove(0),
+            ]
+        };
+        let outages = [
+            injection(&KILL, &follower, 3.0),
+            injection(&KILL, &leader, 2.0),
+            injection(&PARTITION, &leader, 2.5),
+            injection(&PARTITION, &follower, 3.0),
+        ];
+        let actions = sweep.actions.iter().map(|action| Injection {
+            action: Some(action.name.clone()),
+            ..injection(&STEP, "servers", if action.removes { 3.0 } else { 0.0 })
+        });
+        let limit = self.sweep_limit() * 2.0 / pace;
+        for fault in Vec::from_iter(outages.into_iter().chain(actions)) {
+            let stimulus = Stimulus {
+                faults: vec![fault],
+                ..Stimulus::default()
+            };
+            if sweep.now < limit && sweep.can_repeat(&stimulus) {
+                sweep.repeat(&stimulus);
+                sweep.now += stimulus.span(ready) / pace + TAIL;
+            }
+        }
+        sweep.schedule.end = sweep.now - TAIL;
+        if sweep.schedule.is_empty() {
+            return None;
+        }
+        let workload = (self.workloads[0], Mode::Plain);
+        let mut trial = self.sweep_trial(name, "survey", sweep, workload, Volume::Moderate);
+        // The survey also shows whether the system works on breakable disks.
+        trial.candidate.is_breakable = self.has_disks.unwrap_or(true);
+        Some(trial)
+    }
+}
