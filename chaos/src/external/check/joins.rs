@@ -23,19 +23,13 @@ fn added_servers<'a>(context: &'a Context) -> Vec<&'a str> {
     additions.map(|addition| &*addition.server).collect()
 }
 
-/// Whether the server has answered a client, has led while clients were served, or has the state of an initial member. A server
+/// Whether the server has answered a client, or has the state of an initial member. The leader probe is no evidence, because a server
 /// outside the cluster may lead a cluster of its own.
 fn has_joined(context: &Context, server: &str) -> bool {
     let history = context.history;
     let mut attendances = (history.circumstances.roll_call.iter()).flat_map(|call| &call.servers);
     let mut operations = history.asked.operations.iter();
-    let terms = Vec::from_iter(history.leadership_spans(server, &context.connectivity.layout));
-    let was_served_by_it = |operation: &Operation| match history.asked.server(operation) {
-        Some(responder) if responder == server => true,
-        _ => (terms.iter()).any(|&(from_us, to_us)| {
-            from_us <= operation.called_us && operation.returned_us <= to_us
-        }),
-    };
+    let was_served_by_it = |operation: &Operation| history.asked.server(operation) == Some(server);
     attendances.any(|attendance| {
         attendance.server.as_deref() == Some(server)
             && (attendance.read.after || attendance.write.after)
@@ -89,7 +83,7 @@ pub(super) fn doubt(context: &Context) -> Option<Doubt> {
     let added = added_servers(context);
     may_not_have_grown(context, &added).then(|| {
         let text = format!(
-            "nothing shows that {} joined: no new server answered a client, led, or printed a digest of the first server's writes",
+            "nothing shows that {} joined: no new server is known to have answered a client, or printed a `digest` of the first server's writes",
             list(&added)
         );
         Doubt::blocking(ReasonCode::JoinUnconfirmed, "settled", text)

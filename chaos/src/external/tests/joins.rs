@@ -76,33 +76,26 @@ fn growth_from_one_member_needs_evidence() {
 }
 
 #[test]
-fn the_initial_state_and_a_term_without_service_are_no_evidence() {
+fn the_initial_state_and_the_leader_probe_are_no_evidence() {
     let drain = |run: &mut SyntheticRun| {
         print_digests(run, ["7"; 3]);
         let digests = run.circumstances.digests.as_mut().expect("printed");
         digests.shards[0].is_unchanged = true;
     };
     assert_eq!(unchecked(1, drain), None);
-    let elect_briefly = |run: &mut SyntheticRun| {
-        for (at_us, server) in [(406_000, "s3"), (409_000, "s1")] {
-            let server = Some(server.to_owned());
-            run.lines.push(Line::Leader { at_us, server });
-        }
-    };
-    assert_eq!(unchecked(1, elect_briefly), None);
-}
-
-#[test]
-fn one_piece_of_evidence_suffices_and_the_other_servers_are_noted() {
     let elect = |run: &mut SyntheticRun| {
         run.lines.push(Line::Leader {
             at_us: 400_000,
             server: Some("s3".to_owned()),
         });
     };
+    assert_eq!(unchecked(1, elect), None);
+}
+
+#[test]
+fn one_piece_of_evidence_suffices_and_the_other_servers_are_noted() {
     for (actual, expected) in [
         (unchecked(1, |run| name_server(run, Some("s2"))), "s3"),
-        (unchecked(1, elect), "s2"),
         (unchecked(1, |run| print_digests(run, ["7"; 3])), ""),
         (unchecked(1, kill), "s2, s3"),
         (unchecked(2, |_| {}), "s3"),

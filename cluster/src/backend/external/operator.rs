@@ -92,10 +92,10 @@ impl ExternalBackend {
         })
     }
 
-    /// Learns which servers hold a replica. The command may disturb them, so it ends before the traffic begins.
+    /// Learns which servers hold a replica, and the state that a server outside the cluster would keep. The command may disturb them, so it ends before the traffic begins.
     pub(super) fn read_initial_digests(&mut self, plan: &Plan) -> Result<(), StartError> {
         let probe = self.map.description.operator.digest.as_ref();
-        if probe.is_none_or(|it| it.is_built_in())
+        if probe.is_none_or(|probe| probe.is_built_in() && plan.newcomers().is_empty())
             || plan.traffic.is_empty()
             || plan.expect.omits("converged")
         {

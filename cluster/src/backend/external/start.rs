@@ -169,9 +169,16 @@ impl ExternalBackend {
         cluster.find_group_leaders(progress)?;
         notes.extend(partition_warning(plan, &cluster.sidecars));
         notes.iter().for_each(|note| report(note));
+        // The evidence of a join needs the digests from before the first write.
+        let grows = !plan.newcomers().is_empty();
+        if grows {
+            cluster.read_initial_digests(plan)?;
+        }
         cluster.first_roll_call(plan)?;
         cluster.prepare_probe(plan)?;
-        cluster.read_initial_digests(plan)?;
+        if !grows {
+            cluster.read_initial_digests(plan)?;
+        }
         // Model a system that has been running for a while: only what the run writes can be lost.
         for server in &cluster.servers {
             server.sync_disk(&cluster.map)?;
