@@ -1,6 +1,7 @@
 //! Client for a store behind `paxosctl serve`, using the JSON-lines client protocol over TCP.
 
 use std::cell::Cell;
+use std::rc::Rc;
 
 use serde_json::{Value, json};
 
@@ -85,6 +86,15 @@ impl Protocol for StdioStore {
         _address: &Address,
     ) -> Result<BufferedStream, OpError> {
         Ok(wire)
+    }
+
+    /// The protocol names no leader, so the servers take turns.
+    async fn find_leader(
+        _this: &Rc<Self>,
+        servers: &Rc<[Address]>,
+        last: Option<usize>,
+    ) -> Result<usize, String> {
+        Ok(last.map_or(0, |last| (last + 1) % servers.len()))
     }
 
     async fn is_open(&self, wire: &mut BufferedStream) -> bool {
