@@ -12,6 +12,9 @@ use super::is_smaller;
 use super::runner::SubprocessRunner;
 use crate::program::state::RunDir;
 
+/// Fewer runs say little. A failing run often takes longest, and so is the one that the time limit cancels.
+const FEW_RUNS: u32 = 10;
+
 /// The outcome of a minimization.
 #[derive(Debug)]
 pub(in crate::program::commands) struct Minimized {
@@ -84,7 +87,11 @@ impl<'a> SearchOutcome<'a> {
             ),
             None if self.found.runs == 0 => ("no run finished".to_owned(), None),
             None => (
-                format!("did not repeat in {runs}"),
+                if self.found.runs < FEW_RUNS {
+                    format!("did not repeat in the {runs} that finished; allow more time")
+                } else {
+                    format!("did not repeat in {runs}")
+                },
                 Some(format!(
                     "the {} violation did not reproduce in {runs}",
                     self.check
