@@ -202,7 +202,9 @@ impl Scheduler {
             } else {
                 if elapsed > self.limit / CALIBRATION_ONE_IN && explorer.report.runs.calibration > 1
                 {
-                    explorer.advise_failover("calibration took more than a fifth of the time");
+                    explorer.advise_failover(
+                        "measuring the failover time took more than a fifth of `--for`",
+                    );
                 }
                 self.begin_search(explorer, jobs);
             }
@@ -241,6 +243,8 @@ impl Scheduler {
         explorer
             .queue
             .add(Rank::Unclaimed, explorer.unclaimed_trials());
+        let inherited = explorer.inherited_trials();
+        explorer.queue.add(Rank::Deferred, inherited);
         let mut trials = explorer.single_trials();
         explorer.queue.add(
             Rank::Late,

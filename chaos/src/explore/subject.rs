@@ -253,6 +253,9 @@ impl Subject {
             plan.events.own.required.clear();
             plan.events.requirement = Requirement::Waived;
         }
+        if let Some((_, failing)) = &candidate.inherited {
+            plan.prepare_for.clone_from(&failing.prepare_for);
+        }
         let length = candidate.rounded_length();
         for item in &mut plan.traffic {
             if let TrafficAction::Load { load, .. } = &mut item.what {

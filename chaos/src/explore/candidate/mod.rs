@@ -114,6 +114,7 @@ impl Candidate {
         if let Some((_, plan)) = &self.inherited {
             parts = emit::Parts {
                 system: parts.system,
+                options: parts.options,
                 ..emit::Parts::of(plan)
             };
         }

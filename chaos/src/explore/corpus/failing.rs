@@ -8,16 +8,16 @@ use serde::{Deserialize, Serialize};
 use super::ledger::Ledger;
 use crate::explore::Explorer;
 use crate::explore::candidate::{Candidate, Probe};
-use crate::explore::queue::Rank;
-use crate::explore::summary::Origin;
+use crate::explore::summary::{Ending, Origin};
 use crate::explore::trial::{Purpose, Trial};
-use crate::plan::{self, Plan, emit};
+use crate::plan::{self, Fault, Plan, emit};
+use crate::result::RunResult;
 use crate::shrink::flaky::traffic_end;
 use crate::workload::Model;
 
 /// The strategy under which reports count these repetitions.
 const INHERITED: &str = "inherited";
-/// A plan is dropped once it has passed this many times in a row.
+/// A plan is dropped after this many repetitions in a row without a violation.
 const MAX_PASSES: u32 = 3;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -25,41 +25,64 @@ pub(in crate::explore) struct FailingPlan {
     workload: String,
     /// The checksum of the claim within which it stays.
     claim: u32,
-    /// The plan without its system, which may have changed since.
+    /// The plan without its system. Only its cluster, traffic and faults are repeated, since the rest may have changed.
     text: String,
+    /// The number of the shard that repeats it.
+    shard: u32,
     passes: u32,
+    /// Whether this search has repeated or found it.
+    #[serde(skip)]
+    has_run: bool,
 }
 
 impl Explorer {
-    /// Continues an earlier search. Its ledger decides only the order of this one's runs.
-    pub fn inherit(&mut self, mut ledger: Ledger) {
-        if ledger.system != self.report.system {
-            let note = format!(
-                "the search starts afresh, because the earlier one was of `{}`",
-                paxosctl_text::sanitize(&ledger.system)
-            );
-            return self.report.add_note(note);
-        }
+    /// Continues an earlier search, from its ledger or those of its shards. They decide only the order of this one's runs.
+    pub fn inherit(&mut self, mut ledgers: Vec<Ledger>) {
+        let is_foreign = |ledger: &mut Ledger| ledger.system != self.report.system;
+        let foreign = ledgers.extract_if(.., is_foreign).last();
+        let Some(mut ledger) = Ledger::union(ledgers) else {
+            if let Some(foreign) = foreign {
+                self.report.add_note(format!(
+                    "the search starts afresh, because the earlier one was of `{}`",
+                    paxosctl_text::sanitize(&foreign.system)
+                ));
+            }
+            return;
+        };
         ledger.begin_search();
-        let failing = std::mem::take(&mut ledger.failing);
-        self.corpus.ledger = ledger;
         let [shard, shards] = self.report.shard.unwrap_or([1, 1]);
-        for (number, (signature, saved)) in (1..)
-            .zip(failing)
-            .skip(shard as usize - 1)
-            .step_by(shards as usize)
-        {
-            let Some(candidate) = self.inherited_candidate(&signature, &saved) else {
-                self.report.add_note("a failing plan of the earlier search is not repeated, because the description or the options no longer allow it".to_owned());
+        ledger.failing.retain(|_, saved| {
+            let owner = std::mem::replace(&mut saved.shard, shard);
+            owner.saturating_sub(1) % shards == shard - 1
+        });
+        self.corpus.ledger = ledger;
+    }
+
+    /// The repetitions of the inherited plans. Their limits depend on the calibration.
+    pub(in crate::explore) fn inherited_trials(&mut self) -> Vec<Trial> {
+        let mut trials = Vec::new();
+        for (signature, saved) in self.corpus.ledger.failing.clone() {
+            if saved.has_run {
                 continue;
-            };
-            self.corpus.ledger.failing.insert(signature, saved);
-            let trial = Trial::new(
-                format!("inherited-{number}"),
-                Purpose::Search(INHERITED),
-                candidate,
-            );
-            self.queue.add(Rank::Deferred, [trial]);
+            }
+            if let Some(candidate) = self.inherited_candidate(&signature, &saved) {
+                let name = format!("inherited-{}", trials.len() + 1);
+                trials.push(Trial::new(name, Purpose::Search(INHERITED), candidate));
+            } else {
+                self.corpus.ledger.failing.remove(&signature);
+                self.report.add_note("a failing plan of the earlier search is not repeated, because the description or the options no longer allow it".to_owned());
+            }
+        }
+        trials
+    }
+
+    /// Says so if a search without a finding has left an inherited plan out.
+    pub(super) fn note_unrepeated_plans(&mut self) {
+        let mut plans = self.corpus.ledger.failing.values();
+        let is_clean =
+            self.report.ending != Ending::CouldNotRun && self.report.violations().next().is_none();
+        if is_clean && plans.any(|saved| !saved.has_run) {
+            self.report.add_note("no time was left to repeat a failing plan of the earlier search; the ledger keeps it for the next".to_owned());
         }
     }
 
@@ -78,22 +101,24 @@ impl Explorer {
         let plan = plan::parse(Path::new("inherited.yaml"), &text).ok()?;
         let is_allowed =
             saved.claim == self.claim_checksum() && subject.sizes.contains(&plan.cluster.servers);
+        // The user may have allowed more time for a recovery since.
+        let more_time = self.profile.timing.settle().saturating_sub(plan.settle);
         is_allowed.then(|| Candidate {
             servers: plan.cluster.servers,
             seed: plan.seed.unwrap_or_default(),
             length: traffic_end(&plan),
             probe: plan.expect.recovered_within.map(|limit| Probe {
-                length: Default::default(),
-                limit,
+                length: more_time,
+                limit: limit + more_time,
             }),
             stalls: plan.stalls.map(|longest| longest.as_secs_f64()),
-            settle: plan.settle,
+            settle: plan.settle + more_time,
             inherited: Some((signature.to_owned(), Arc::new(plan))),
             ..candidate
         })
     }
 
-    /// A checksum of everything that decides whether a plan's faults are within the claim, and can be injected.
+    /// A checksum of everything that decides whether a plan's faults and operations are within the claim, and can be injected.
     fn claim_checksum(&self) -> u32 {
         let subject = &self.profile.subject;
         let claim = subject.base.system.description().map(|known| {
@@ -108,8 +133,14 @@ impl Explorer {
                 Vec::from_iter(actions),
             )
         });
+        let modes = subject.modes().into_iter();
+        let modes = Vec::from_iter(modes.map(|(workload, mode)| mode.label(workload)));
+        // The cluster and the loads of a user's plan.
+        let parts = emit::Parts::of(&subject.base);
         let text = serde_json::to_vec(&(
             claim,
+            modes,
+            (parts.cluster, parts.traffic),
             subject.is_simulated,
             subject.spared(subject.sizes[0]),
         ));
@@ -128,12 +159,37 @@ impl Explorer {
                 workload: plan.workload.as_str().to_owned(),
                 claim: self.claim_checksum(),
                 text: emit::yaml(plan).replacen(&emit::Parts::of(plan).system, "", 1),
+                shard: self.report.shard.map_or(1, |[number, _]| number),
                 passes: 0,
+                has_run: true,
             };
             self.corpus
                 .ledger
                 .failing
                 .insert(finding.signature.clone(), saved);
+        }
+    }
+
+    /// Notes that an inherited plan has run to its end, and whether it still met its events.
+    pub(in crate::explore) fn note_inherited_run(
+        &mut self,
+        trial: &Trial,
+        plan: &Plan,
+        result: &RunResult,
+    ) {
+        let inherited = trial.candidate.inherited.as_ref();
+        let failing = &mut self.corpus.ledger.failing;
+        let Some(saved) = inherited.and_then(|(signature, _)| failing.get_mut(signature)) else {
+            return;
+        };
+        saved.has_run = true;
+        let mut triggered = plan.faults.iter().filter(|fault| fault.when.is_some());
+        let has_effect = |fault: &Fault| {
+            let mut rows = result.faults.iter();
+            rows.any(|row| row.fault == fault.id && row.bit)
+        };
+        if triggered.clone().next().is_some() && !triggered.any(has_effect) {
+            self.report.add_note("a repetition of a failing plan of the earlier search shows no fix, because none of its triggered faults took effect; its events may have changed".to_owned());
         }
     }
 
@@ -149,7 +205,7 @@ impl Explorer {
         }
         let failing = &mut self.corpus.ledger.failing;
         let saved = failing.get_mut(signature)?;
-        saved.passes += 1;
+        saved.passes = saved.passes.saturating_add(1);
         if saved.passes >= MAX_PASSES {
             failing.remove(signature);
             return None;

@@ -111,6 +111,11 @@ impl Entry {
         (self.pairs.values()).fold(0, |sum, pair| sum.saturating_add(pair.firings))
     }
 
+    /// Whether it has met no fault, although it recurs and sweeps can cause it.
+    pub fn is_unmet(&self) -> bool {
+        self.firings() == 0 && self.runs > 1 && self.misses() == 0
+    }
+
     /// The times in a row that even its best stimulus failed to cause it.
     pub fn misses(&self) -> u32 {
         self.stimuli.first().map_or(0, |best| best.misses)
@@ -216,12 +221,10 @@ impl Ledger {
         });
     }
 
-    /// Combines the ledgers of shards. A ledger of another system than the first is left out.
+    /// Combines the ledgers of shards.
     pub fn union(ledgers: Vec<Ledger>) -> Option<Ledger> {
         ledgers.into_iter().reduce(|mut sum, more| {
-            if more.system == sum.system {
-                sum.merge(more);
-            }
+            sum.merge(more);
             sum
         })
     }

@@ -109,6 +109,12 @@ impl Corpus {
             .is_some_and(|kinds| kinds.contains(kind))
     }
 
+    fn has_aim_in_progress(&self, event: &Event) -> bool {
+        self.in_progress
+            .get(event)
+            .is_some_and(|kinds| !kinds.is_empty())
+    }
+
     /// Events of a single run, and those that sweeps failed to cause, do not count.
     pub fn progress(&self, kinds: &BTreeSet<&str>) -> Progress {
         let events = self.ledger.events.iter();
@@ -125,7 +131,7 @@ impl Corpus {
                 entry.weight(event, kind, profile) > 1 && !entry.pairs.contains_key(kind.name)
             })
         };
-        if are_many(&|_, entry| entry.firings() == 0) {
+        if are_many(&|_, entry| entry.is_unmet()) {
             Progress::UnmetEvents
         } else if are_many(&lacks_pair) {
             Progress::UntriedPairs
@@ -257,6 +263,7 @@ impl Explorer {
 
     /// Forgets the inherited events that no longer occur, and enters the numbers of pairs into the report.
     pub fn record_pairs(&mut self) {
+        self.note_unrepeated_plans();
         self.corpus.ledger.forget();
         self.corpus.ledger.summarize_in(&mut self.report);
     }

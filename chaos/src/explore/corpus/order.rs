@@ -1,7 +1,8 @@
 //! The order in which sweeps try the pairs.
 //!
-//! Pairs wait in a queue: first those that no sweep has aimed at, and then the others by their last turn. Among equals, the kinds
-//! take turns in proportion to their declared weights, and an event gives way to the others with each fault that has met it.
+//! Pairs wait in a queue: first those that no sweep has aimed at, and then the others by their last turn. Among equals, the events
+//! that have met no fault come first. The kinds take turns in proportion to their declared weights, and an event gives way to the
+//! others with each fault that has met it.
 //! Failpoints are too many for any search to try them all, so their pairs compete by weight alone until they are deferred.
 
 use rand::RngExt;
@@ -38,10 +39,18 @@ pub(in crate::explore) struct Waiting<'a> {
     /// 0 for the pairs that the sweep is meant for. The others only fill its time.
     pub turn: u64,
     is_foreign: bool,
+    /// Whether the event gives way to those that have met no fault.
+    can_wait: bool,
     cost: f64,
 }
 
 impl Waiting<'_> {
+    /// The sweeps in which its fault took effect.
+    pub fn firings(&self) -> u32 {
+        let pair = self.entry.pairs.get(self.kind.name);
+        pair.map_or(0, |pair| pair.firings)
+    }
+
     /// Whether sweeps may repeat the pair out of turn: the user has named its event, and it shows no known violation.
     pub fn is_repeatable(&self) -> bool {
         let pair = self.entry.pairs.get(self.kind.name);
@@ -64,6 +73,8 @@ impl Corpus {
                 continue;
             }
             let cost = event_cost(event, entry, rng);
+            let is_unmet = entry.is_unmet() && !self.has_aim_in_progress(event);
+            let can_wait = !(is_unmet || entry.interest >= NAMED_INTEREST || event.is_failpoint());
             let [shard, shards] = selection.shard.map(u64::from);
             let hash = if shards > 1 {
                 fnv1a(event.to_string().into_bytes())
@@ -97,13 +108,14 @@ impl Corpus {
                     kind,
                     turn,
                     is_foreign: (hash ^ fnv1a(kind.name.bytes())) / 7 % shards != shard - 1,
+                    can_wait,
                     cost: cost * f64::from((1 + sweeps) * (1 + pair.firings)) / f64::from(weight),
                 });
             }
         }
         let compare = |one: &Waiting, other: &Waiting| {
-            (one.turn, one.is_foreign)
-                .cmp(&(other.turn, other.is_foreign))
+            (one.turn, one.is_foreign, one.can_wait)
+                .cmp(&(other.turn, other.is_foreign, other.can_wait))
                 .then(one.cost.total_cmp(&other.cost))
         };
         if let Some(first) = queue.iter().copied().min_by(compare) {

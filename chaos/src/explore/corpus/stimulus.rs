@@ -171,6 +171,16 @@ impl Stimulus {
         self.faults.is_empty() == other.faults.is_empty() && other.faults.iter().all(has)
     }
 
+    /// The first operator action among its faults.
+    pub fn action(&self) -> Option<&str> {
+        self.faults.iter().find_map(|fault| fault.action.as_deref())
+    }
+
+    /// Its class: the load, a recovery, another fault, or an action. In each, other code may cause the same event.
+    pub fn context(&self) -> (bool, bool, Option<&str>) {
+        (self.faults.is_empty(), self.restarts() > 0, self.action())
+    }
+
     /// Whether one run had both events within this many seconds.
     pub fn is_near(&self, other: &Stimulus, seconds: f64) -> bool {
         self.moment.0 == other.moment.0 && (self.moment.1 - other.moment.1).abs() < seconds

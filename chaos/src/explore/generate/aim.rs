@@ -20,6 +20,7 @@ const MAX_CLOCK_READS: f64 = 300.0;
 const GAP: f64 = 0.05;
 
 /// The limits of a sweep's faults.
+#[derive(Clone)]
 pub(super) struct Scope {
     /// The only server that may be faulty.
     pub victim: Option<String>,

@@ -16,7 +16,7 @@ use super::traffic::{Traffic, Volume};
 use crate::explore::corpus::event::Event;
 use crate::explore::corpus::ledger::Aim;
 use crate::explore::corpus::order::Waiting;
-use crate::explore::corpus::stimulus::Stimulus;
+use crate::explore::corpus::stimulus::{Injection, Stimulus};
 use crate::explore::corpus::vocabulary::RESOLUTION;
 use crate::explore::kinds::{is_destructive, profile, restarts};
 use crate::explore::modes::Mode;
@@ -29,7 +29,7 @@ use crate::workload::Model;
 
 /// A sweep takes at most one part in this many of the search's time.
 const LENGTH_ONE_IN: f64 = 10.0;
-pub(super) const MAX_AIMS: usize = 64;
+const MAX_AIMS: usize = 64;
 /// Bounds on the aims of an episode: at a first try, and with variations, when they should disturb each other less.
 const MAX_EPISODE_AIMS: [usize; 2] = [16, 8];
 /// The paces that an episode's aims may take, or else twice as long as its stimulus.
@@ -54,11 +54,21 @@ pub(super) struct Sweep {
 
 /// The pairs of one kind that a sweep may try.
 pub(super) struct Backlog<'a> {
-    pub kind: &'static FaultKind,
+    kind: &'static FaultKind,
     /// In their order, each with the stimulus of its own episode.
-    pub queue: Vec<(Waiting<'a>, Stimulus)>,
+    queue: Vec<(Waiting<'a>, Stimulus)>,
     /// The pairs at named events. Any episode that causes them may repeat one, with another delay.
-    pub named: Vec<Waiting<'a>>,
+    named: Vec<(Waiting<'a>, Stimulus)>,
+}
+
+impl<'a> Backlog<'a> {
+    pub fn new(kind: &'static FaultKind, mut queue: Vec<(Waiting<'a>, Stimulus)>) -> Backlog<'a> {
+        // A repetition costs little if it restarts nothing.
+        let named = (queue.iter()).filter(|(pair, _)| pair.is_repeatable() && !restarts(kind));
+        let named = named.cloned().collect();
+        queue.truncate(MAX_AIMS * 8);
+        Backlog { kind, queue, named }
+    }
 }
 
 /// An episode under construction. Its times are in paces.
@@ -67,6 +77,8 @@ struct Episode {
     kind: &'static FaultKind,
     /// The one server or selector that the stimulus begins with.
     target: Option<String>,
+    /// That server, if the stimulus names and restarts it.
+    restarted: Option<String>,
     /// The time at which its triggers are armed.
     from: f64,
     /// The events that it aims at, with the occurrences that are known of them.
@@ -156,6 +168,14 @@ impl Profile {
     }
 }
 
+/// Whether a pair's trigger must name the server that this stimulus restarts: it is that server's readiness, or an event that the load
+/// would cause on another server first.
+fn needs_server(pair: &Waiting, stimulus: &Stimulus) -> bool {
+    let is_recovery = stimulus.faults.first().is_some_and(Injection::restarts);
+    *pair.event == Event::Ready
+        || (is_recovery && pair.entry.is_steady() && !pair.event.is_failpoint())
+}
+
 impl Episode {
     fn is_on_links(&self) -> bool {
         matches!(self.kind.default_effect(), FaultEffect::Links(_))
@@ -176,10 +196,7 @@ impl Episode {
                 .faults
                 .first()
                 .is_some_and(|first| first.action.is_some()),
-            Event::Ready => self
-                .target
-                .as_ref()
-                .is_some_and(|target| schedule.servers.contains(target)),
+            _ if needs_server(pair, &self.stimulus) => self.restarted.is_some(),
             _ => true,
         };
         pair.entry.stimuli.iter().find(|own| {
@@ -220,7 +237,7 @@ impl Sweep {
 
     /// Adds episodes until `end`. With `reads_clock`, clock reads take some of their places, and all that no pair needs.
     pub fn add_episodes(&mut self, mut backlog: Backlog, end: f64, reads_clock: bool) {
-        let mut aims = 0;
+        let (mut aims, mut keeps_memory) = (0, false);
         while (aims == 0 || self.now < end) && aims < MAX_AIMS {
             let queue = &mut backlog.queue;
             if reads_clock && aims > 0 && (queue.is_empty() || self.schedule.chance(CLOCK_SHARE)) {
@@ -228,18 +245,13 @@ impl Sweep {
                     is_recurring: true,
                     ..Stimulus::default()
                 };
-                aims += self.add_episode(
-                    &mut backlog,
-                    &Event::Failpoint(Failpoint::ClockRead),
-                    stimulus,
-                    true,
-                );
+                aims += self.add_episode(&mut backlog, None, stimulus);
             } else if queue.is_empty() {
-                return;
+                break;
             } else {
                 let (pair, stimulus) = queue.remove(0);
-                let keeps_memory = !restarts(backlog.kind) && stimulus.restarts() == 0;
-                aims += self.add_episode(&mut backlog, pair.event, stimulus, pair.turn == 0);
+                keeps_memory |= !restarts(backlog.kind) && stimulus.restarts() == 0;
+                aims += self.add_episode(&mut backlog, Some(pair), stimulus);
                 // A later restart would clear the damage that this episode has done in memory.
                 if keeps_memory {
                     backlog
@@ -248,28 +260,38 @@ impl Sweep {
                 }
             }
         }
+        // No restart follows the last episode, so a named event gets it.
+        let mut named = backlog.named.clone();
+        named.retain(|(_, stimulus)| {
+            !stimulus.faults.is_empty() && (!keeps_memory || stimulus.restarts() == 0)
+        });
+        if let Some((mut pair, stimulus)) = named.choose(&mut self.schedule.rng).cloned() {
+            pair.turn = 0;
+            self.add_episode(&mut backlog, Some(pair), stimulus);
+        }
     }
 
-    /// Adds the episode of an event, and takes the pairs that fit into it out of the queue: those that are due if `is_due`, and else
-    /// the others. Returns the number of its aims.
+    /// Adds the episode of a pair, or else of a clock read, and takes the pairs that fit into it out of the queue: those that are due
+    /// if that pair is, and else the others. Returns the number of its aims.
     fn add_episode(
         &mut self,
         backlog: &mut Backlog,
-        event: &Event,
+        lead: Option<Waiting>,
         mut stimulus: Stimulus,
-        is_due: bool,
     ) -> usize {
         let (pace, first_fault) = (self.schedule.pace, self.schedule.len());
-        let own = stimulus.clone();
-        if let (Event::Ready, Some(restart)) = (event, stimulus.faults.first_mut()) {
-            // Its trigger needs the name of a server.
+        let (own, is_due) = (stimulus.clone(), lead.is_none_or(|pair| pair.turn == 0));
+        if lead.is_some_and(|pair| needs_server(&pair, &own))
+            && let Some(restart) = stimulus.faults.first_mut()
+        {
             restart.target = self.schedule.any_server();
         }
         let (target, is_steady) = (self.repeat(&stimulus), stimulus.faults.is_empty());
         let ready = self.schedule.restart.max(1.0) * pace;
         let span = stimulus.span(ready) / pace;
-        // Recurring events fire at once, and so would all meet the same fault.
-        let most = if stimulus.is_recurring {
+        // Recurring events fire at once, and so would all meet the same fault. A crash defers the rest of a recovery, but ends an action.
+        let ends_action = restarts(backlog.kind) && stimulus.action().is_some();
+        let most = if stimulus.is_recurring || ends_action {
             1
         } else {
             MAX_EPISODE_AIMS[usize::from(self.scope.is_varied)]
@@ -283,19 +305,22 @@ impl Sweep {
             },
             stimulus: own.clone(),
             kind: backlog.kind,
+            restarted: target.clone().filter(|target| {
+                own.faults[0].restarts() && self.schedule.servers.contains(target)
+            }),
             target,
             aims: Vec::new(),
             busy: 0.0,
             longest: 0.0,
         };
-        self.aim(&mut episode, event, &own);
+        self.aim(&mut episode, lead.as_ref(), &own);
         let named = backlog.named.iter().filter(|_| most > 1);
         let named = Vec::from_iter(
-            named.filter_map(|pair| Some((pair.event, episode.occurrence(pair, &self.schedule)?))),
+            named.filter_map(|(pair, _)| Some((*pair, episode.occurrence(pair, &self.schedule)?))),
         );
-        if let Some(&(event, own)) = named.choose(&mut self.schedule.rng) {
-            self.aim(&mut episode, event, own);
-            backlog.queue.retain(|(pair, _)| pair.event != event);
+        if let Some((named, own)) = named.choose(&mut self.schedule.rng) {
+            self.aim(&mut episode, Some(named), own);
+            backlog.queue.retain(|(pair, _)| pair.event != named.event);
         }
         backlog.queue.retain(|(pair, _)| {
             let has_room =
@@ -303,7 +328,7 @@ impl Sweep {
             let own = (has_room && (pair.turn == 0) == is_due)
                 .then(|| episode.occurrence(pair, &self.schedule));
             own.flatten()
-                .map(|own| self.aim(&mut episode, pair.event, own))
+                .map(|own| self.aim(&mut episode, Some(pair), own))
                 .is_none()
         });
         if is_steady {
@@ -321,15 +346,21 @@ impl Sweep {
         episode.aims.len()
     }
 
-    /// Arms the episode's fault at an event, which the stimulus `own` was seen to cause.
-    fn aim(&mut self, episode: &mut Episode, event: &Event, own: &Stimulus) {
+    /// Arms the episode's fault at a pair's event, or else at a clock read. The stimulus `own` was seen to cause the event.
+    fn aim(&mut self, episode: &mut Episode, pair: Option<&Waiting>, own: &Stimulus) {
+        let clock_read = Event::Failpoint(Failpoint::ClockRead);
+        let event = pair.map_or(&clock_read, |pair| pair.event);
+        let mut scope = self.scope.clone();
+        if *event != Event::Ready && pair.is_some_and(|pair| needs_server(pair, own)) {
+            scope.victim = scope.victim.or(episode.restarted.clone());
+        }
         let aim = Aim {
             event: event.clone(),
             kind: episode.kind.name,
             stimulus: own.clone(),
         };
         let start = (episode.from, episode.target.as_deref());
-        let paces = self.schedule.add_aim(aim, episode.kind, start, &self.scope);
+        let paces = self.schedule.add_aim(aim, episode.kind, start, &scope);
         episode.longest = episode.longest.max(paces);
         episode.busy += paces
             * if episode.is_on_links() {

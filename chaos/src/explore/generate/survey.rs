@@ -8,9 +8,13 @@ use crate::explore::modes::Mode;
 use crate::explore::profile::Profile;
 use crate::explore::trial::Trial;
 use crate::fault::FaultKind;
+use crate::fault::isolate::ISOLATE;
 use crate::fault::kill::KILL;
 use crate::fault::partition::PARTITION;
+use crate::fault::pause::PAUSE;
+use crate::fault::power_off::POWER_OFF;
 use crate::fault::step::STEP;
+use crate::fault::stop::STOP;
 
 impl Profile {
     pub(in crate::explore) fn survey(&self, name: String, limits: &Limits) -> Option<Trial> {
@@ -36,11 +40,17 @@ impl Profile {
                 sweep.schedule.targets().swap_remove(0),
             ]
         };
+        let claimed = |kinds: [&'static FaultKind; 3]| {
+            let is_claimed = |kind: &&FaultKind| sweep.schedule.kinds.contains(kind.name);
+            kinds.into_iter().find(is_claimed).unwrap_or(kinds[0])
+        };
+        let crash = claimed([&KILL, &STOP, &POWER_OFF]);
+        let cut = claimed([&PARTITION, &PAUSE, &ISOLATE]);
         let outages = [
-            injection(&KILL, &follower, 3.0),
-            injection(&KILL, &leader, 2.0),
-            injection(&PARTITION, &leader, 2.5),
-            injection(&PARTITION, &follower, 3.0),
+            injection(crash, &follower, 3.0),
+            injection(crash, &leader, 2.0),
+            injection(cut, &leader, 2.5),
+            injection(cut, &follower, 3.0),
         ];
         let actions = sweep.actions.iter().map(|action| Injection {
             action: Some(action.name.clone()),
@@ -57,10 +67,13 @@ impl Profile {
                 sweep.now += stimulus.span(ready) / pace + TAIL;
             }
         }
-        sweep.schedule.end = sweep.now - TAIL;
-        if sweep.schedule.is_empty() {
+        if sweep.schedule.kinds.is_empty() {
             return None;
+        } else if sweep.schedule.is_empty() {
+            // The load has events of its own.
+            sweep.now += 2.0 * TAIL;
         }
+        sweep.schedule.end = sweep.now - TAIL;
         let workload = (self.workloads[0], Mode::Plain);
         let mut trial = self.sweep_trial(name, "survey", sweep, workload, Volume::Moderate);
         // The survey also shows whether the system works on breakable disks.

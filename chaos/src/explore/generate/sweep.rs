@@ -5,12 +5,13 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
 use super::epilogue::Epilogue;
-use super::episodes::{Backlog, MAX_AIMS, Sweep};
+use super::episodes::{Backlog, Sweep};
 use super::fresh::{Limits, SATURATED_LENGTH};
 use super::strategies::Background;
 use super::traffic::Volume;
 use crate::explore::Explorer;
 use crate::explore::corpus::event::Event;
+use crate::explore::corpus::ledger::Entry;
 use crate::explore::corpus::order::{Selection, Waiting};
 use crate::explore::corpus::stimulus::Stimulus;
 use crate::explore::kinds::{is_destructive, restarts};
@@ -31,7 +32,7 @@ const REPETITION_SHARE: f64 = 0.2;
 /// The least length of a sweep: in paces, in seconds, and as a multiple of the cluster's start.
 const MIN_PACES: f64 = 12.0;
 const MIN_SECONDS: f64 = 12.0;
-const OVERHEAD_FACTOR: f64 = 5.0;
+const OVERHEAD_FACTOR: f64 = 8.0;
 /// An event is rare if at most one in this many runs had it. It may then depend on their load.
 const RARE_ONE_IN: u64 = 4;
 
@@ -88,18 +89,36 @@ impl Profile {
 }
 
 impl Sweep {
-    /// The best stimulus of an event that this sweep can repeat. A kind that destroys data allows no other fault.
-    fn stimulus<'a>(
+    /// The stimuli of an event that this sweep can repeat, the best first. A kind that destroys data allows no other fault.
+    fn stimuli<'a>(
         &self,
-        stimuli: &'a [Stimulus],
+        entry: &'a Entry,
         is_alone: bool,
         limits: &Limits,
-    ) -> Option<&'a Stimulus> {
-        stimuli.iter().find(|stimulus| {
+    ) -> impl Iterator<Item = &'a Stimulus> {
+        entry.stimuli.iter().filter(move |stimulus| {
             let needs_saturation = stimulus.volume == Volume::Saturating && limits.no_saturation;
             stimulus.faults.is_empty()
                 || (!is_alone && !needs_saturation && self.can_repeat(stimulus))
         })
+    }
+
+    /// The stimulus of a pair's next try. Successive tries take the best stimulus of each context in turn, except that a function
+    /// is the same code in every context.
+    fn stimulus<'a>(
+        &self,
+        pair: &Waiting<'a>,
+        is_alone: bool,
+        limits: &Limits,
+    ) -> Option<&'a Stimulus> {
+        let mut best: Vec<&Stimulus> = Vec::new();
+        for stimulus in self.stimuli(pair.entry, is_alone, limits) {
+            let is_new = (best.iter()).all(|known| known.context() != stimulus.context());
+            if best.is_empty() || (is_new && stimulus.misses == 0 && !pair.event.is_failpoint()) {
+                best.push(stimulus);
+            }
+        }
+        Some(best[(pair.firings() as usize).checked_rem(best.len())?])
     }
 
     /// Adds the faults that widen the windows of races, and those that expose damage.
@@ -141,7 +160,7 @@ impl Explorer {
             queue.truncate(1);
         }
         sweep.scope.is_varied = is_repetition || at_failpoints;
-        let first_stimulus = sweep.stimulus(&first.entry.stimuli, is_alone, limits)?;
+        let first_stimulus = sweep.stimulus(&first, is_alone, limits)?;
         let is_steady = first_stimulus.faults.is_empty();
         let is_rare = first.entry.runs * RARE_ONE_IN <= self.corpus.ledger.runs;
         let (model, mode) = profile.sweep_workload(&first, is_rare || is_steady, &mut rng)?;
@@ -167,18 +186,11 @@ impl Explorer {
         queue.retain(|pair| {
             pair.event == first.event || !is_steady || pair.entry.workloads.contains(&label)
         });
-        let with_stimuli = queue.iter().filter_map(|pair| {
-            let stimulus = sweep.stimulus(&pair.entry.stimuli, is_alone, limits)?;
-            (stimulus.faults.is_empty() == is_steady).then(|| (*pair, stimulus.clone()))
+        let with_stimuli = queue.into_iter().filter_map(|pair| {
+            let stimulus = sweep.stimulus(&pair, is_alone, limits)?;
+            (stimulus.faults.is_empty() == is_steady).then(|| (pair, stimulus.clone()))
         });
-        let backlog = Backlog {
-            kind,
-            queue: with_stimuli.take(MAX_AIMS * 8).collect(),
-            // A repetition costs little if it restarts nothing.
-            named: Vec::from_iter(
-                queue.extract_if(.., |pair| pair.is_repeatable() && !restarts(kind)),
-            ),
-        };
+        let backlog = Backlog::new(kind, with_stimuli.collect());
         let end = profile.sweep_length(sweep.schedule.pace, volume) / sweep.schedule.pace;
         if is_alone {
             // There is data to destroy by then.
@@ -221,7 +233,7 @@ impl Explorer {
                     Event::LeaderChange => sweep.schedule.has_leader,
                     _ => true,
                 };
-                has_trigger && sweep.stimulus(&entry.stimuli, false, limits).is_some()
+                has_trigger && sweep.stimuli(entry, false, limits).next().is_some()
             },
         };
         self.corpus.queue(&selection, rng)

@@ -58,10 +58,9 @@ impl Explorer {
         }
         let mut recorded = self.tally(trial, plan, result, took, is_overloaded);
         recorded.keeps_run |= self.note_undecided_run(trial, result, took);
-        if recorded.retry.is_none()
-            && matches!(result.verdict, Verdict::Pass | Verdict::Inconclusive)
-        {
-            recorded.retry = self.repeat_inherited(trial);
+        if matches!(result.verdict, Verdict::Pass | Verdict::Inconclusive) {
+            self.note_inherited_run(trial, plan, result);
+            recorded.retry = recorded.retry.or_else(|| self.repeat_inherited(trial));
         }
         recorded
     }

@@ -16,7 +16,7 @@ fn saved(explorer: &mut Explorer) -> Ledger {
 
 fn successor(keys: &str, ledger: Ledger) -> Explorer {
     let mut explorer = Explorer::new(described(3, keys), 2, Some(FAILOVER));
-    explorer.inherit(ledger);
+    explorer.inherit(vec![ledger]);
     explorer
 }
 
@@ -89,7 +89,7 @@ fn a_failing_plan_is_repeated_until_it_fails_again_or_has_passed_three_times() {
         (&[Outcome::Holds; 3], 0),
     ] {
         let mut second = successor(CLAIM, ledger.clone());
-        let mut next = second.queue.take(Rank::Deferred, 0);
+        let mut next = second.inherited_trials().pop();
         for outcome in outcomes {
             let trial = next.expect("a repetition");
             let plan = plan_of(&second, &trial);
@@ -117,7 +117,7 @@ fn a_failing_plan_is_repeated_until_it_fails_again_or_has_passed_three_times() {
         );
     }
     let mut narrower = successor("survives: [pause]", ledger);
-    assert!(narrower.queue.take(Rank::Deferred, 0).is_none());
+    assert!(narrower.inherited_trials().is_empty());
     assert!(narrower.report.notes.concat().contains("is not repeated"));
 }
 
@@ -125,13 +125,88 @@ fn a_failing_plan_is_repeated_until_it_fails_again_or_has_passed_three_times() {
 fn the_ledger_of_another_system_or_version_is_not_inherited() {
     let ledger = saved(&mut explorer(CLAIM));
     let mut other = Explorer::new(built_in("etcd"), 1, None);
-    other.inherit(ledger.clone());
+    other.inherit(vec![ledger.clone()]);
     assert!(
         other.ledger().events.is_empty() && other.report.notes.concat().contains("starts afresh")
     );
+    let mut own = Explorer::new(described(3, CLAIM), 2, Some(FAILOVER));
+    own.inherit(vec![other.ledger().clone(), ledger.clone()]);
+    assert_eq!(own.ledger().events, ledger.events);
     let newer = ledger.json().replace("\"version\":1", "\"version\":2");
     assert_eq!(
         Ledger::from_json(&newer),
         Err("it has version 2, not 1".to_owned())
     );
+}
+
+/// The ledger of a search whose only sweep was violated.
+fn with_failing_plan(mut explorer: Explorer) -> Ledger {
+    sweep(&mut explorer, 1, false, |plan| {
+        result(plan, Outcome::Violated)
+    });
+    saved(&mut explorer)
+}
+
+#[test]
+fn an_inherited_plan_has_the_limits_and_forbidden_events_of_the_new_search() {
+    let mut first = explorer(CLAIM);
+    let forbidding = "version: 1\nsystem: etcd\nworkload: register\ncluster: {servers: 3}\nforbid: [panic]\ntraffic: [{at: 0s, for: 1s, load: {clients: 1}}]";
+    let forbidding = crate::plan::parse(Path::new("plan.yaml"), forbidding).expect("valid");
+    first.profile.subject.base.events = forbidding.events;
+    let ledger = with_failing_plan(first);
+    assert!(ledger.json().contains("forbid"));
+    let mut second = successor(CLAIM, ledger);
+    second.profile.timing.start_limit = Duration::from_secs(300);
+    let trial = second.inherited_trials().remove(0);
+    let plan = plan_of(&second, &trial);
+    assert_eq!(plan.settle, Duration::from_secs(300));
+    assert!(!plan.source.contains("forbid"), "{}", plan.source);
+}
+
+#[test]
+fn a_shard_repeats_the_plans_that_it_found() {
+    let mut first = explorer(CLAIM);
+    first.report.shard = Some([3, 4]);
+    let ledger = with_failing_plan(first);
+    for (shard, plans) in [
+        ([3, 4], 1),
+        ([1, 4], 0),
+        ([1, 2], 1),
+        ([2, 2], 0),
+        ([1, 1], 1),
+    ] {
+        let mut second = Explorer::new(described(3, CLAIM), 2, Some(FAILOVER));
+        second.report.shard = Some(shard);
+        second.inherit(vec![ledger.clone()]);
+        assert_eq!(second.inherited_trials().len(), plans, "{shard:?}");
+    }
+}
+
+#[test]
+fn a_plan_that_was_not_repeated_or_not_triggered_gets_a_note() {
+    let ledger = with_failing_plan(explorer(CLAIM));
+    let mut hurried = successor(CLAIM, ledger.clone());
+    assert_eq!(saved(&mut hurried).failing.len(), 1);
+    assert!(
+        hurried
+            .report
+            .notes
+            .concat()
+            .contains("no time was left to repeat")
+    );
+    for has_effect in [true, false] {
+        let mut second = successor(CLAIM, ledger.clone());
+        let trial = second.inherited_trials().remove(0);
+        let plan = plan_of(&second, &trial);
+        let mut result = as_planned(&plan);
+        result
+            .faults
+            .iter_mut()
+            .for_each(|row| row.bit = has_effect);
+        second.record(&trial, &plan, &result, trial.length(), false);
+        second.record_pairs();
+        let notes = second.report.notes.concat();
+        assert_eq!(notes.contains("shows no fix"), !has_effect, "{notes}");
+        assert!(!notes.contains("no time was left"), "{notes}");
+    }
 }

@@ -263,6 +263,111 @@ fn each_episode_repeats_a_named_event_unless_that_was_violated() {
 }
 
 #[test]
+fn a_sweep_that_restarts_nothing_at_its_events_ends_with_a_named_event() {
+    let mut explorer = explorer("survives: [kill, partition, reset]");
+    let named = Event::File("writes".to_owned(), "after-partition".to_owned());
+    let entry = explorer.corpus.ledger.events.get_mut(&named);
+    entry.expect("surveyed").interest = NAMED_INTEREST;
+    let mut checked = 0;
+    for (trial, _) in sweep(&mut explorer, 20, false, as_planned) {
+        let aims = Vec::from_iter(trial.candidate.aims().map(|(_, aim)| aim));
+        if aims[0].kind != "kill" && !aims[0].stimulus.faults.is_empty() {
+            let last_episode = aims.iter().rev().take_while(|aim| {
+                let stimulus = aim.stimulus.faults.first();
+                stimulus.is_some_and(|fault| fault.kind == "partition")
+            });
+            let events = Vec::from_iter(last_episode.map(|aim| &aim.event));
+            assert!(events.contains(&&named), "{}", trial.body());
+            checked += 1;
+        }
+    }
+    assert!(checked >= 6, "{checked}");
+}
+
+#[test]
+fn concurrent_sweeps_begin_with_different_events() {
+    let mut explorer = explorer("survives: [kill, pause, partition, reset]");
+    let events = &mut explorer.corpus.ledger.events;
+    let entry = events[&Event::File("writes".to_owned(), "after-kill".to_owned())].clone();
+    *events = (0..300)
+        .map(|number| {
+            let mut entry = entry.clone();
+            entry.interest = if number < 3 { 8.0 } else { 1.0 };
+            let event = Event::File("writes".to_owned(), format!("f{number}"));
+            (event, entry)
+        })
+        .collect();
+    let mut aimed = BTreeSet::new();
+    for number in 1..=4 {
+        let trial = explorer.sweep(format!("run-{number}"), false, &Limits::default());
+        let trial = trial.expect("a sweep");
+        explorer.corpus.note_start(&trial);
+        for (event, _) in pairs(&trial) {
+            assert!(aimed.insert(event.clone()), "{event} in run {number}");
+        }
+    }
+    assert!(aimed.len() >= 8, "{aimed:?}");
+}
+
+#[test]
+fn an_event_of_the_load_is_also_tried_on_a_server_that_recovers() {
+    let mut explorer = explorer(&format!("{LEADER}, survives: [kill]"));
+    let events = &mut explorer.corpus.ledger.events;
+    let recovery = events[&Event::File("writes".to_owned(), "after-kill".to_owned())].clone();
+    let wal = Event::File("syncs".to_owned(), "wal".to_owned());
+    events.retain(|event, _| *event == wal);
+    let stimuli = &mut events.get_mut(&wal).expect("surveyed").stimuli;
+    stimuli.truncate(1);
+    stimuli.extend(recovery.stimuli);
+    let runs = sweep(&mut explorer, 2, false, as_planned);
+    let triggers = Vec::from_iter(runs.iter().map(|(trial, plan)| {
+        let (position, _) = trial.candidate.aims().next().expect("an aim");
+        let trigger = plan.faults[position].when.as_ref().expect("a trigger");
+        trigger.to_string()
+    }));
+    let restart = runs[1]
+        .1
+        .faults
+        .iter()
+        .find(|fault| fault.spec.kind.name == "kill");
+    let restarted = restart.expect("a stimulus").spec.on.to_string();
+    assert!(triggers[0].contains("any"), "{triggers:?}");
+    assert!(
+        restarted.starts_with('s') && triggers[1].contains(&restarted),
+        "{triggers:?}"
+    );
+}
+
+#[test]
+fn an_action_meets_one_crash_each_time_it_runs() {
+    let mut explorer = explorer("survives: [kill], do: {defrag: {run: a, safe: any}}");
+    let mut checked = 0;
+    for (trial, plan) in sweep(&mut explorer, 12, false, as_planned) {
+        let aims = trial.candidate.aims();
+        let crashes = aims
+            .filter(|(_, aim)| aim.stimulus.action().is_some())
+            .count();
+        let actions = plan
+            .faults
+            .iter()
+            .filter(|fault| fault.spec.kind.name == "do");
+        assert!(crashes <= actions.count(), "{}", plan.source);
+        checked += crashes;
+    }
+    assert!(checked >= 4, "{checked}");
+}
+
+#[test]
+fn any_claim_has_a_survey() {
+    for (claim, pairs) in [("pause", 2), ("stop", 3), ("delay", 1)] {
+        let mut explorer = explorer(&format!("survives: [{claim}]"));
+        explorer.record_pairs();
+        let known = explorer.report.pairs.map(|counts| counts.known);
+        assert_eq!(known, Some(pairs), "{claim}");
+    }
+}
+
+#[test]
 fn aims_without_an_effect_do_not_prevent_a_pass() {
     let mut explorer = explorer("survives: [kill, pause, partition, reset]");
     sweep(&mut explorer, 4, false, as_planned);
@@ -383,7 +488,7 @@ fn a_failpoint_stalls_its_thread_only_if_pauses_are_claimed() {
 
 #[test]
 fn a_function_of_the_recovery_gets_the_fault_that_led_to_it() {
-    let runs = sweep(&mut simulated("[process]"), 30, true, as_planned);
+    let runs = sweep(&mut simulated("[kill]"), 30, true, as_planned);
     let (recovery, others): (Vec<_>, Vec<_>) = runs
         .iter()
         .map(|(_, plan)| plan)

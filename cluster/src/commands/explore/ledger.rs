@@ -1,9 +1,11 @@
 //! Saves and reads the ledgers from which later searches continue.
 
+use std::convert::Infallible;
 use std::fs;
 use std::path::Path;
 
 use paxosctl_engine::explore::Ledger;
+use paxosctl_text::decode;
 
 use super::report::{read_below, replace};
 use crate::program::exit::Failure;
@@ -16,18 +18,30 @@ pub(super) fn save(ledger: &Ledger, dir: &Path) -> Result<(), Failure> {
     replace(dir, FILE, ledger.json())
 }
 
-/// The ledger in `dir`, or else the union of those of the shards below it.
-///
-/// # Errors
-/// The reason that there is none.
-pub(super) fn read(dir: &Path) -> Result<Ledger, String> {
-    let ledgers = read_below(dir, 2, &|dir| {
-        let path = dir.join(FILE);
-        let text = path
-            .is_file()
-            .then(|| fs::read_to_string(&path).map_err(|error| error.to_string()));
-        let ledger = text.map(|text| Ledger::from_json(&text?)).transpose();
-        ledger.map_err(|reason| format!("{} cannot be read: {reason}", path.display()))
-    })?;
-    Ledger::union(ledgers).ok_or_else(|| format!("{} has no {FILE}", dir.display()))
+/// The ledger at or in `path`, or else those of the shards below it; and the reasons that any cannot be read.
+pub(super) fn read(path: &Path) -> (Vec<Ledger>, Vec<String>) {
+    let read_file = |file: &Path| {
+        let bytes = fs::read(file).map_err(|error| error.to_string())?;
+        Ledger::from_json(&decode(bytes).map_err(|error| error.reason)?)
+    };
+    let Ok(found) = read_below(path, 2, &|below| {
+        let file = if below == path && path.is_file() {
+            path.to_owned()
+        } else {
+            below.join(FILE)
+        };
+        let explain = |reason| format!("{} cannot be read: {reason}", file.display());
+        Ok::<_, Infallible>(file.is_file().then(|| read_file(&file).map_err(explain)))
+    });
+    let (mut ledgers, mut problems) = (Vec::new(), Vec::new());
+    for ledger in found {
+        match ledger {
+            Ok(ledger) => ledgers.push(ledger),
+            Err(problem) => problems.push(problem),
+        }
+    }
+    if ledgers.is_empty() && problems.is_empty() {
+        problems.push(format!("{} has no {FILE}", path.display()));
+    }
+    (ledgers, problems)
 }

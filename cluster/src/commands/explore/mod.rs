@@ -72,10 +72,16 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     };
     report.command = format!("paxosctl explore {system} --for {lasts} --seed {seed}{options}");
     report.command += &limits(args);
-    match earlier {
-        Some(Ok(ledger)) => explorer.inherit(ledger),
-        Some(Err(reason)) => report.add_note(format!("the search starts afresh, because {reason}")),
-        None => {}
+    if let Some((ledgers, problems)) = earlier {
+        let effect = if ledgers.is_empty() {
+            "starts afresh"
+        } else {
+            "goes on without one shard's ledger"
+        };
+        for problem in problems {
+            report.add_note(format!("the search {effect}, because {problem}"));
+        }
+        explorer.inherit(ledgers);
     }
 
     let interrupt = Interrupt::install()?;
@@ -199,8 +205,10 @@ fn output_dir(args: &ExploreArgs, system: &str, seed: u64) -> Result<PathBuf, Fa
             .any(|it| dir.join(it).exists())
     {
         if args.shard.is_none() {
+            let is_continued = args.continues.as_ref() == Some(out);
+            let or_remove = if is_continued { "" } else { ", or remove it" };
             return Err(Failure::Usage(format!(
-                "{} already contains an exploration; choose another directory with --out, or remove it",
+                "{} already contains an exploration; choose another directory with --out{or_remove}",
                 dir.display()
             )));
         }

@@ -215,7 +215,7 @@ pub(in crate::program::commands) fn merge(
     }
     let ledgers = shards
         .values()
-        .filter_map(|shard| ledger::read(Path::new(&shard.dir)).ok());
+        .flat_map(|shard| ledger::read(Path::new(&shard.dir)).0);
     let ledger = Ledger::union(ledgers.collect());
     let mut merged = combine(shards, shard_count(&first));
     if let Some(ledger) = ledger {
