@@ -3,6 +3,9 @@
 //! A run mostly waits for timeouts, so the number of cores says little. A further run starts while the machine has idle time, since
 //! faults would otherwise be injected late. The CPU time and the memory of the runs so far bound their number in both directions: other
 //! programs must not stall the search, and a container may see idle cores that it cannot use.
+//!
+//! A run whose system seems to hang proves that only if it has had the processors for its whole limit. The search makes room for it,
+//! because a repetition would seldom meet the same race.
 
 use std::fs;
 use std::thread;
@@ -29,6 +32,10 @@ const NOTABLE_SHARE: f64 = 0.4;
 const STARVED_SHARE: f64 = 0.7;
 const BACKOFF: f64 = 0.8;
 const MIN_STARVED_JOBS: usize = 2;
+/// A system seems to hang once its run has waited for one part in this many of its limit.
+const HANG_ONE_IN: u32 = 4;
+/// Such a run needs room if this many recent runs lost this share of their time on average.
+const CROWDED: (usize, f64) = (3, 0.3);
 /// A run of the search may need this multiple of the first run's descriptors: it has more servers and clients.
 const FILES_FACTOR: u64 = 3;
 const MAX_JOBS_PER_CORE: f64 = 8.0;
@@ -97,6 +104,12 @@ impl Capacity {
     fn file_limit(&self) -> usize {
         usize::try_from(file_limit::soft() / (self.files_per_run * FILES_FACTOR).max(1))
             .unwrap_or(usize::MAX)
+    }
+
+    /// Whether further runs should wait, so that a run that seems to hang can reach its verdict. One other may always be active.
+    pub fn makes_room(&self, jobs: &[Job]) -> bool {
+        let waits = Vec::from_iter(jobs.iter().map(|job| (job.waited(), job.plan.settle)));
+        needs_room(&waits, &self.losses)
     }
 
     /// Whether another run may start beside these.
@@ -183,6 +196,15 @@ impl Capacity {
     }
 }
 
+/// `waits` has, for each run in progress, the time that it has waited for a recovery, and its limit.
+fn needs_room(waits: &[(Duration, Duration)], losses: &[f64]) -> bool {
+    let recent = &losses[losses.len().saturating_sub(CROWDED.0)..];
+    let seems_to_hang = |(waited, limit): &(Duration, Duration)| *waited > *limit / HANG_ONE_IN;
+    recent.iter().sum::<f64>() > CROWDED.1 * recent.len() as f64
+        && waits.iter().any(seems_to_hang)
+        && waits.iter().any(|(waited, _)| waited.is_zero())
+}
+
 /// The busy share of the machine between two readings. Niced processes yield to the runs, and so count as idle.
 fn busy_share(before: Option<MachineTicks>, now: Option<MachineTicks>) -> Option<f64> {
     let (before, now) = before.zip(now)?;
@@ -231,4 +253,29 @@ pub(super) fn is_overloaded() -> bool {
     let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let load = text.split(' ').next().and_then(|load| load.parse().ok());
     load.is_some_and(|load: f64| load > cores() as f64 * OVERLOAD_PER_CORE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crowded_search_keeps_one_run_active_beside_one_that_seems_to_hang() {
+        let (crowded, relaxed) = ([0.0, 0.2, 0.5, 0.3], [0.9, 0.2, 0.3, 0.3]);
+        for (seconds, losses, expected) in [
+            (&[16, 0][..], &crowded[..], true),
+            (&[15, 0], &crowded, false),
+            (&[16, 2], &crowded, false),
+            (&[16, 0], &relaxed, false),
+            (&[16, 0], &[], false),
+        ] {
+            let wait = |waited: &u64| (Duration::from_secs(*waited), Duration::from_secs(60));
+            let waits = Vec::from_iter(seconds.iter().map(wait));
+            assert_eq!(
+                needs_room(&waits, losses),
+                expected,
+                "{seconds:?} {losses:?}"
+            );
+        }
+    }
 }
