@@ -332,6 +332,11 @@ impl Connectivity {
         })
     }
 
+    /// Whether all messages from one node to the other were certainly dropped.
+    pub(crate) fn surely_cut(&self, from: &str, to: &str, at_us: u64) -> bool {
+        self.is_cut(from, to, at_us, FaultSpan::surely)
+    }
+
     fn maybe_cut(&self, from: &str, to: &str, at_us: u64) -> bool {
         self.is_cut(from, to, at_us, FaultSpan::maybe)
     }

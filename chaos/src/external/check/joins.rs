@@ -52,17 +52,23 @@ fn shares_digest(context: &Context, server: &str) -> bool {
     })
 }
 
-/// Whether a client was served while the first server was down. This needs no response that names its server.
+/// Whether a client was served while the first server was down or isolated. This needs no response that names its server.
 fn has_served_without_founder(context: &Context) -> bool {
-    let history = context.history;
-    let is_out = |at_us| {
-        let founder = history.header.servers.first();
-        founder.is_some_and(|founder| context.connectivity.processes.surely_out(founder, at_us))
+    let (history, connectivity) = (context.history, &context.connectivity);
+    let Some((founder, others)) = history.header.servers.split_first() else {
+        return false;
     };
-    let is_proof = |operation: &Operation| {
-        operation.is_ok() && is_out(operation.called_us) && is_out(operation.returned_us)
+    let is_out = |client: &str, at_us| {
+        let mut peers = others.iter().map(String::as_str).chain([client]);
+        connectivity.processes.surely_out(founder, at_us)
+            || peers.all(|peer| connectivity.surely_cut(founder, peer, at_us))
     };
-    history.asked.operations.iter().any(is_proof)
+    history.asked.operations.iter().any(|operation| {
+        let client = history.asked.client(operation);
+        operation.is_ok()
+            && is_out(client, operation.called_us)
+            && is_out(client, operation.returned_us)
+    })
 }
 
 /// Whether the cluster began with one member, and may have that member alone at the end.
@@ -101,7 +107,7 @@ pub(super) fn notes(context: &Context) -> Vec<String> {
     let mut notes = Vec::new();
     if !unconfirmed.is_empty() {
         notes.push(format!(
-            "{} answered no client, so the join was not checked; that needs `digest` in the description",
+            "{} answered no client, so the join was not checked; that needs a `digest` that differs from an empty server's",
             list(&unconfirmed)
         ));
     }

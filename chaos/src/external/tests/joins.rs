@@ -1,11 +1,14 @@
 //! The evidence that new servers have joined.
 
-use super::faults::kill;
+use paxosctl_tables::link::{LinkFault, Rule, Side};
+
+use super::faults::{add_action, kill};
 use super::{SyntheticRun, synthetic_run};
-use crate::history::Line;
+use crate::history::{FaultStep, Line};
 use crate::record::{Digests, Removal, ShardDigests};
 use crate::result::Verdict;
 use crate::system::Claim;
+use crate::under_test::{Action, NodeChange};
 use crate::workload::Model;
 
 /// A run in which the servers beyond `members` were added at once, and no response names its server.
@@ -101,5 +104,39 @@ fn one_piece_of_evidence_suffices_and_the_other_servers_are_noted() {
         (unchecked(2, |_| {}), "s3"),
     ] {
         assert_eq!(actual.as_deref(), Some(expected));
+    }
+}
+
+#[test]
+fn service_without_the_first_server_is_evidence_only_if_nobody_can_reach_it() {
+    for (peer, expected) in [("*", Some("s2, s3")), ("ann", None), ("s2", None)] {
+        let cut = |run: &mut SyntheticRun| {
+            let rule = Rule {
+                id: "f1".to_owned(),
+                from: "s1".to_owned(),
+                to: peer.to_owned(),
+                kinds: Vec::new(),
+                types: Vec::new(),
+                probability: 1.0,
+                on: Side::Send,
+                what: LinkFault::Drop,
+            };
+            let steps = [
+                (FaultStep::Break, vec![rule]),
+                (FaultStep::Heal, Vec::new()),
+            ];
+            for (generation, (step, rules)) in (1..).zip(steps) {
+                let node = "s1".to_owned();
+                let change = NodeChange::Links { node, generation };
+                add_action(
+                    run,
+                    step,
+                    200 * generation,
+                    Action::Links { rules },
+                    vec![change],
+                );
+            }
+        };
+        assert_eq!(unchecked(1, cut).as_deref(), expected, "{peer}");
     }
 }
