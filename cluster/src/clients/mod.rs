@@ -128,7 +128,8 @@ pub fn speak(args: SpeakCommand) -> Result<Exit, Failure> {
                 let reason = "`speak lines` supports --ready, but not --who-leads or --position";
                 return Err(Failure::Usage(reason.into()));
             }
-            run_client(stdio_store::StdioStore::default(), args)
+            let store = stdio_store::StdioStore::new(args.talk_to == TalkTo::Leader);
+            run_client(store, args)
         }
         SpeakCommand::Http(args) => {
             if args.speak.who_leads || args.speak.position {

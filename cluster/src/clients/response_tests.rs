@@ -164,6 +164,29 @@ fn zookeeper_takes_no_response_with_another_xid() {
 }
 
 #[test]
+fn lines_leaves_a_server_that_refuses_only_if_it_follows_the_leader() {
+    let address = Address::resolve("127.0.0.1", 1).expect("an address");
+    for (follows_leader, error, leaves) in [
+        (true, "not leader", true),
+        (true, "cas mismatch", false),
+        (false, "not leader", false),
+    ] {
+        let response = format!("{}\n", json!({"id": 1, "type": "fail", "error": error}));
+        let store = StdioStore::new(follows_leader);
+        let (outcome, _) = with_responding_server(&[response], async |wire| {
+            let mut wire = store.handshake(wire, &address).await.expect("a handshake");
+            let (key, action) = ("x".into(), write());
+            store.perform(&mut wire, &Operation { key, action }).await
+        });
+        assert_eq!(
+            matches!(outcome, Err(OpError::Failed(_))),
+            leaves,
+            "{error}"
+        );
+    }
+}
+
+#[test]
 fn lines_skips_the_responses_to_other_requests() {
     let response =
         |id: u64, value: u64| format!("{}\n", json!({"id": id, "type": "ok", "value": value}));

@@ -15,9 +15,18 @@ use super::transaction::TxnStep;
 #[derive(Default)]
 pub struct StdioStore {
     last_id: Cell<u64>,
+    /// Whether a server that refuses an operation may not be the leader, which the client should then look for.
+    follows_leader: bool,
 }
 
 impl StdioStore {
+    pub fn new(follows_leader: bool) -> StdioStore {
+        StdioStore {
+            follows_leader,
+            ..StdioStore::default()
+        }
+    }
+
     /// Sends a request and waits for its response.
     async fn call(
         &self,
@@ -42,6 +51,11 @@ impl StdioStore {
             if response.id == id {
                 return match response.outcome {
                     Outcome::Ok { value } => Ok(value),
+                    Outcome::Fail { error }
+                        if self.follows_leader && !error.contains("cas mismatch") =>
+                    {
+                        Err(OpError::Failed(error))
+                    }
                     Outcome::Fail { error } => Err(OpError::Rejected(error)),
                     Outcome::Info { error } => Err(OpError::Indeterminate(error)),
                 };
