@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use paxosctl_text::count;
 use serde::{Deserialize, Serialize};
 
 use super::ledger::Ledger;
@@ -10,7 +11,7 @@ use crate::explore::Explorer;
 use crate::explore::candidate::{Candidate, Probe};
 use crate::explore::summary::{Ending, Origin};
 use crate::explore::trial::{Purpose, Trial};
-use crate::plan::{self, Fault, Plan, emit};
+use crate::plan::{self, Plan, emit};
 use crate::result::RunResult;
 use crate::shrink::flaky::traffic_end;
 use crate::workload::Model;
@@ -20,7 +21,8 @@ const INHERITED: &str = "inherited";
 /// A plan is dropped after this many repetitions in a row without a violation.
 const MAX_PASSES: u32 = 3;
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub(in crate::explore) struct FailingPlan {
     workload: String,
     /// The checksum of the claim within which it stays.
@@ -30,6 +32,8 @@ pub(in crate::explore) struct FailingPlan {
     /// The number of the shard that repeats it.
     shard: u32,
     passes: u32,
+    /// The positions of the faults that took effect in the failing run, but in no repetition since.
+    missed_faults: Vec<usize>,
     /// Whether this search has repeated or found it.
     #[serde(skip)]
     has_run: bool,
@@ -148,8 +152,8 @@ impl Explorer {
     }
 
     /// Keeps a plan that shows the finding with this index, in place of any earlier plan. Calibration repeats a failure without
-    /// faults anyway, and a violated upgrade needs a candidate for its comparison.
-    pub fn record_failing_plan(&mut self, finding: usize, plan: &Plan) {
+    /// faults anyway, and a violated upgrade needs a candidate for its comparison. Without its `run`, the plan needs all its faults.
+    pub fn record_failing_plan(&mut self, finding: usize, plan: &Plan, run: Option<&RunResult>) {
         let finding = &self.report.findings[finding];
         if matches!(finding.origin, Origin::Search | Origin::SingleKind)
             && plan.release.is_current()
@@ -161,6 +165,9 @@ impl Explorer {
                 text: emit::yaml(plan).replacen(&emit::Parts::of(plan).system, "", 1),
                 shard: self.report.shard.map_or(1, |[number, _]| number),
                 passes: 0,
+                missed_faults: (0..plan.faults.len())
+                    .filter(|position| run.is_none_or(|run| has_effect(plan, *position, run)))
+                    .collect(),
                 has_run: true,
             };
             self.corpus
@@ -170,7 +177,7 @@ impl Explorer {
         }
     }
 
-    /// Notes that an inherited plan has run to its end, and whether it still met its events.
+    /// Notes that an inherited plan has run to its end, and which of its faults took effect.
     pub(in crate::explore) fn note_inherited_run(
         &mut self,
         trial: &Trial,
@@ -183,14 +190,7 @@ impl Explorer {
             return;
         };
         saved.has_run = true;
-        let mut triggered = plan.faults.iter().filter(|fault| fault.when.is_some());
-        let has_effect = |fault: &Fault| {
-            let mut rows = result.faults.iter();
-            rows.any(|row| row.fault == fault.id && row.bit)
-        };
-        if triggered.clone().next().is_some() && !triggered.any(has_effect) {
-            self.report.add_note("a repetition of a failing plan of the earlier search shows no fix, because none of its triggered faults took effect; its events may have changed".to_owned());
-        }
+        (saved.missed_faults).retain(|position| !has_effect(plan, *position, result));
     }
 
     /// The next attempt at an inherited plan that has passed, with another seed.
@@ -207,9 +207,22 @@ impl Explorer {
         let saved = failing.get_mut(signature)?;
         saved.passes = saved.passes.saturating_add(1);
         if saved.passes >= MAX_PASSES {
+            if !saved.missed_faults.is_empty() {
+                self.report.add_note(format!(
+                    "a failing plan of the earlier search no longer fails, but {} of it no longer took effect either; if events were renamed, the bug may remain",
+                    count(saved.missed_faults.len() as u64, "fault")
+                ));
+            }
             failing.remove(signature);
             return None;
         }
         Some(trial.reseeded(trial.purpose))
     }
+}
+
+/// Whether the plan's fault at this position took effect in the run.
+fn has_effect(plan: &Plan, position: usize, run: &RunResult) -> bool {
+    let mut rows = run.faults.iter();
+    (plan.faults.get(position))
+        .is_some_and(|fault| rows.any(|row| row.fault == fault.id && row.bit))
 }

@@ -51,6 +51,9 @@ impl Explorer {
         for mut finding in findings(trial, result, origin) {
             finding.kinds.extend(kind.map(str::to_owned));
             let added = self.add_finding(trial, plan, finding, kind);
+            if let (Some(index), true) = (added.new_finding, added.keeps_run) {
+                self.record_failing_plan(index, plan, Some(result));
+            }
             recorded.new_finding = recorded.new_finding.or(added.new_finding);
             recorded.keeps_run |= added.keeps_run;
         }
@@ -133,9 +136,6 @@ impl Explorer {
             && !finding.kinds.iter().any(|known| known == kind)
         {
             finding.kinds.push(kind.to_owned());
-        }
-        if known.is_none() && is_saved {
-            self.record_failing_plan(index, plan);
         }
         Recorded {
             new_finding: known.is_none().then_some(index),

@@ -141,8 +141,9 @@ fn the_ledger_of_another_system_or_version_is_not_inherited() {
 
 /// The ledger of a search whose only sweep was violated.
 fn with_failing_plan(mut explorer: Explorer) -> Ledger {
-    sweep(&mut explorer, 1, false, |plan| {
-        result(plan, Outcome::Violated)
+    sweep(&mut explorer, 1, false, |plan| RunResult {
+        faults: as_planned(plan).faults,
+        ..result(plan, Outcome::Violated)
     });
     saved(&mut explorer)
 }
@@ -196,17 +197,20 @@ fn a_plan_that_was_not_repeated_or_not_triggered_gets_a_note() {
     );
     for has_effect in [true, false] {
         let mut second = successor(CLAIM, ledger.clone());
-        let trial = second.inherited_trials().remove(0);
-        let plan = plan_of(&second, &trial);
-        let mut result = as_planned(&plan);
-        result
-            .faults
-            .iter_mut()
-            .for_each(|row| row.bit = has_effect);
-        second.record(&trial, &plan, &result, trial.length(), false);
+        let mut next = second.inherited_trials().pop();
+        while let Some(trial) = next {
+            let plan = plan_of(&second, &trial);
+            let mut result = as_planned(&plan);
+            result.faults.last_mut().expect("an aim").bit = has_effect;
+            next = (second.record(&trial, &plan, &result, trial.length(), false)).retry;
+        }
         second.record_pairs();
         let notes = second.report.notes.concat();
-        assert_eq!(notes.contains("shows no fix"), !has_effect, "{notes}");
+        assert_eq!(
+            notes.contains("1 fault of it no longer took effect"),
+            !has_effect,
+            "{notes}"
+        );
         assert!(!notes.contains("no time was left"), "{notes}");
     }
 }

@@ -144,7 +144,7 @@ impl Session<'_> {
                 finding.runs.swap(0, position);
                 (self.explorer.report_mut()).share_plan(index, &minimized.violations);
                 if let Some(plan) = minimized.path.and_then(|path| plans::load(&path).ok()) {
-                    self.explorer.record_failing_plan(index, &plan);
+                    self.explorer.record_failing_plan(index, &plan, None);
                 }
                 break;
             }

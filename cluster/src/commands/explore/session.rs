@@ -195,8 +195,8 @@ impl<'a> Session<'a> {
         let starting = self.jobs.iter().filter(|it| it.is_starting()).count();
         let has_room = self.jobs.is_empty()
             || (self.capacity.admits(&self.jobs) && self.storage.has_room(starting + 1));
-        let mut findings = self.explorer.report().violations();
-        let knows_hang = findings.any(|finding| finding.check == "settled");
+        let knows_hang =
+            (self.explorer.report().violations()).any(|finding| finding.check == "settled");
         if !has_room || (!knows_hang && !self.args.sim && self.capacity.makes_room(&self.jobs)) {
             return None;
         }
