@@ -2,6 +2,7 @@
 //! fixtures.
 
 mod release_49266763;
+mod release_522dd801;
 mod release_819984cc;
 mod release_b47d6d88;
 mod release_fa6e9626;
