@@ -12,7 +12,7 @@ use crate::history::output_index::literal_text;
 use crate::plan::{Plan, emit};
 use crate::report::logs::{Logs, Severity};
 use crate::result::{CodeOrigin, Outcome, ProgramRun, RunResult, SourceLocation};
-use crate::shrink::flaky::{Trace, traffic_end};
+use crate::shrink::flaky::Trace;
 use crate::system::EventSource;
 
 /// Events count until this long after the traffic and the last restart. A failing run then waits longer than a passing one, so any
@@ -102,7 +102,7 @@ impl SavedRun<'_> {
             .faults
             .iter()
             .filter_map(|it| Some(it.healed_at_us? + it.ready_us.unwrap_or(0)));
-        let end_us = restarts_us.fold(micros(traffic_end(self.plan)), u64::max) + TAIL_US;
+        let end_us = restarts_us.fold(micros(self.plan.traffic_end()), u64::max) + TAIL_US;
         self.lines()
             .into_iter()
             .chain(files)

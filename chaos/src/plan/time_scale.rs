@@ -15,6 +15,12 @@ pub(super) fn unscaled() -> f64 {
 }
 
 impl Plan {
+    /// The time at which the last of its traffic ends.
+    pub(crate) fn traffic_end(&self) -> Duration {
+        let ends = self.traffic.iter().map(|traffic| traffic.ends());
+        ends.max().unwrap_or_default()
+    }
+
     /// Returns the plan with its times multiplied by `factor`: the schedule of traffic and faults, their durations,
     /// burst intervals, the delays of links, modes and disks, and the bounds attached to messages (`seen_by`,
     /// `learned`).

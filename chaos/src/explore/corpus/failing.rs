@@ -13,7 +13,6 @@ use crate::explore::summary::{Ending, Origin};
 use crate::explore::trial::{Purpose, Trial};
 use crate::plan::{self, Plan, emit};
 use crate::result::RunResult;
-use crate::shrink::flaky::traffic_end;
 use crate::workload::Model;
 
 /// The strategy under which reports count these repetitions.
@@ -110,7 +109,7 @@ impl Explorer {
         is_allowed.then(|| Candidate {
             servers: plan.cluster.servers,
             seed: plan.seed.unwrap_or_default(),
-            length: traffic_end(&plan),
+            length: plan.traffic_end(),
             probe: plan.expect.recovered_within.map(|limit| Probe {
                 length: more_time,
                 limit: limit + more_time,

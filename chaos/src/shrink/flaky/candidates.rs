@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use paxosctl_text::count;
 
-use super::repeat::{is_repeatable, recovery_gap, repeated, span, traffic_end};
+use super::repeat::{is_repeatable, recovery_gap, repeated, span};
 use super::rewrite::{
     Naming, as_happened, by_events, by_name, pruned, pruned_after_prefix, retargeted, round_up,
     start, whole_millis, with_faults,
@@ -144,7 +144,7 @@ impl Generator<'_> {
         let is_smaller = plan.faults.len() < self.plan.faults.len()
             || setup_size(&plan) < setup_size(self.plan)
             || plan.traffic.len() < self.plan.traffic.len()
-            || traffic_end(&plan) < traffic_end(self.plan);
+            || plan.traffic_end() < self.plan.traffic_end();
         self.found.push(Candidate {
             what,
             plan,
@@ -161,7 +161,7 @@ impl Generator<'_> {
 
     /// The end of the traffic of a repeated plan. Very short runs would spend most of their time on start-up.
     fn rounds_end(&self) -> Duration {
-        traffic_end(self.plan).max(round_up(self.longest / 3))
+        self.plan.traffic_end().max(round_up(self.longest / 3))
     }
 
     /// Adds the plan with only these faults: repeated if that is possible, and as they are.

@@ -33,7 +33,6 @@ pub use candidates::SMALL;
 pub use claim::ClaimGuard;
 pub(crate) use milder::Crash;
 pub use reliable::reduce_reliable;
-pub(crate) use repeat::traffic_end;
 pub(crate) use rewrite::{whole_millis, with_faults};
 pub use signature::Signature;
 pub use trace::Trace;

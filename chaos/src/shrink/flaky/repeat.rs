@@ -16,11 +16,6 @@ const MIN_GAP: Duration = Duration::from_millis(300);
 const MAX_GAP: Duration = Duration::from_secs(10);
 const MAX_ROUNDS: u32 = 200;
 
-pub(crate) fn traffic_end(plan: &Plan) -> Duration {
-    let ends = plan.traffic.iter().map(|traffic| traffic.ends());
-    ends.max().unwrap_or_default()
-}
-
 /// The time at which the planned injections of a fault were over, by the trace.
 pub(super) fn fault_end(fault: &Fault, trace: &Trace) -> Option<Duration> {
     let last = trace
@@ -32,7 +27,7 @@ pub(super) fn fault_end(fault: &Fault, trace: &Trace) -> Option<Duration> {
 
 /// The plan with its traffic cut at `end`, or with its last loads extended to it.
 pub(super) fn with_traffic_until(plan: &Plan, end: Duration) -> Plan {
-    let old_end = traffic_end(plan);
+    let old_end = plan.traffic_end();
     let mut plan = plan.clone();
     for traffic in &mut plan.traffic {
         let is_affected = traffic.ends() > end || traffic.ends() + TAIL >= old_end;
@@ -86,13 +81,13 @@ pub(super) fn repeated(
     end: Duration,
 ) -> Option<Plan> {
     let mut result = with_traffic_until(&with_faults(plan, Vec::new()), end);
-    if traffic_end(&result) != end || !singles.iter().all(is_repeatable) {
+    if result.traffic_end() != end || !singles.iter().all(is_repeatable) {
         return None;
     }
     // A fault that lasts for most of the run is a condition under which the others happen.
     let is_lasting = |fault: &Fault| {
         let effect = fault.spec.effect();
-        let is_long = |lasts: Duration| effect.has_rules() && lasts * 2 > traffic_end(plan);
+        let is_long = |lasts: Duration| effect.has_rules() && lasts * 2 > plan.traffic_end();
         !effect.is_instantaneous() && fault.lasts.is_none_or(is_long)
     };
     let brief: Vec<Fault> = singles

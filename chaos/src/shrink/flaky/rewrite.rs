@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use paxosctl_judge::OrderBy;
 
-use super::repeat::{TAIL, fault_end, traffic_end, with_traffic_until};
+use super::repeat::{TAIL, fault_end, with_traffic_until};
 use super::trace::{Firing, Trace};
 use crate::fault::{GroupMember, LinkSelector, NodeSelector, Partition, PartitionShape, Selector};
 use crate::name::parse_link;
@@ -41,9 +41,9 @@ pub(super) fn pruned(plan: &Plan, trace: &Trace) -> Plan {
         .iter()
         .filter_map(|fault| fault_end(fault, trace));
     match trace.complete {
-        Some(complete) if complete + TAIL < traffic_end(plan) => {
+        Some(complete) if complete + TAIL < plan.traffic_end() => {
             let end = ends.fold(complete, Duration::max) + TAIL;
-            with_traffic_until(&left, round_up(end).min(traffic_end(plan)))
+            with_traffic_until(&left, round_up(end).min(plan.traffic_end()))
         }
         _ => left,
     }
@@ -63,7 +63,8 @@ fn open_ended(fault: &Fault) -> Option<Trigger> {
 pub(super) fn pruned_after_prefix(plan: &Plan, trace: &Trace) -> Plan {
     let mut trace = trace.clone();
     trace.has_idle_fault = false;
-    let is_early = |it: &Firing| it.at <= trace.complete.unwrap_or_default().min(traffic_end(plan));
+    let is_early =
+        |it: &Firing| it.at <= trace.complete.unwrap_or_default().min(plan.traffic_end());
     trace
         .firings
         .extend(trace.misfires.drain(..).filter(is_early));

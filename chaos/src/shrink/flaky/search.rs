@@ -9,7 +9,6 @@ use paxosctl_text::count;
 
 use super::candidates::{SMALL, candidates, setup_size};
 use super::milder::harshness;
-use super::repeat::traffic_end;
 use super::rewrite::{pruned, pruned_after_prefix, round_up, with_faults};
 use super::{Limits, Minimization, Runner, Trace, Trial, reseeded};
 use crate::check::presuppositions::fault_dependency;
@@ -88,7 +87,7 @@ impl Entry {
     fn utility(&self, rate: f64) -> f64 {
         let faults = self.plan.faults.len() as f64;
         let traffic = self.plan.traffic.len() as f64;
-        let seconds = traffic_end(&self.plan).as_secs_f64();
+        let seconds = self.plan.traffic_end().as_secs_f64();
         let size = 1.5 * faults.ln_1p()
             + 0.15 * faults
             + 0.5 * traffic.ln_1p()
@@ -145,7 +144,7 @@ pub(super) fn run(
     runner: &mut dyn Runner,
     progress: &mut dyn FnMut(&str),
 ) -> Minimization {
-    let end = traffic_end(&original);
+    let end = original.traffic_end();
     let mut search = Search {
         limits,
         runner,
@@ -247,7 +246,7 @@ impl Search<'_> {
 
     /// The time at which the search must end, to leave time for the fresh runs.
     fn deadline(&self) -> Duration {
-        let run = traffic_end(&self.entries[self.current].plan) + self.overhead;
+        let run = self.entries[self.current].plan.traffic_end() + self.overhead;
         let rounds = FRESH_RUNS.div_ceil(self.limits.jobs as u32);
         self.time - (run * rounds).min(self.time / 3)
     }
@@ -265,7 +264,7 @@ impl Search<'_> {
     fn affordable_runs(&self) -> u32 {
         let rounds = self
             .deadline()
-            .div_duration_f64(traffic_end(&self.entries[0].plan) + self.overhead);
+            .div_duration_f64(self.entries[0].plan.traffic_end() + self.overhead);
         ((rounds * self.limits.jobs as f64) as u32).min(self.limits.runs.unwrap_or(u32::MAX))
     }
 
@@ -429,7 +428,7 @@ impl Search<'_> {
         }
         let entry = &mut self.entries[index];
         let took = self.runner.now() - began;
-        self.overhead = (self.overhead).max(took.saturating_sub(traffic_end(&entry.plan)));
+        self.overhead = (self.overhead).max(took.saturating_sub(entry.plan.traffic_end()));
         (self.void_in_a_row, self.runs) = (0, self.runs + 1);
         entry.runs += 1;
         let mut has_news = false;

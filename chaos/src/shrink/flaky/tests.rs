@@ -8,7 +8,6 @@ use std::path::Path;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::repeat::traffic_end;
 use super::trace::Firing;
 use super::*;
 use crate::fault::{FaultEffect, NodeSelector};
@@ -182,7 +181,7 @@ impl Runner for Model {
             Some(trace) => (Trial::Failed(trace), 5),
             None => (Trial::Passed, 2),
         };
-        let end = self.now + traffic_end(plan) + Duration::from_secs(extra);
+        let end = self.now + plan.traffic_end() + Duration::from_secs(extra);
         self.running.insert((end, id), trial);
         self.most_concurrent = self.most_concurrent.max(self.running.len());
         self.started.push(plan.clone());
@@ -361,7 +360,7 @@ fn idle_and_late_faults_go_before_the_first_run() {
     let first = &model.started[0];
     let faults = first.faults.iter().map(|it| (it.id.as_str(), it.times));
     assert_eq!(faults.collect::<Vec<_>>(), [("f2", 1)]);
-    assert!(traffic_end(first) < Duration::from_secs(3));
+    assert!(first.traffic_end() < Duration::from_secs(3));
     assert_eq!(result.ending, StopReason::Minimal);
     assert_eq!(
         result.rate,

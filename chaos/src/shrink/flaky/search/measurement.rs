@@ -2,7 +2,7 @@
 
 use super::{CONFIRMING_FAILURES, Entry, FRESH_RUNS, Search};
 use crate::plan::{Fault, Plan};
-use crate::shrink::flaky::{Minimization, Trial, reseeded, traffic_end};
+use crate::shrink::flaky::{Minimization, Trial, reseeded};
 use crate::shrink::{FailureRate, StopReason};
 
 /// With fewer fresh runs, a plan is not replaced.
@@ -108,7 +108,7 @@ impl Search<'_> {
             if open == 0 {
                 return rate;
             }
-            let patience = (traffic_end(plan) + plan.settle + self.overhead) * 2;
+            let patience = (plan.traffic_end() + plan.settle + self.overhead) * 2;
             let Some((_, trial)) = self.runner.wait(self.runner.now() + patience) else {
                 self.runner.cancel();
                 return rate;

@@ -138,7 +138,7 @@ fn a_violated_expectation_keeps_what_it_presupposes() {
             .plan
             .expect("a plan");
         assert_eq!(small.faults.len(), faults, "{check}");
-        assert_eq!(traffic_end(&small), traffic_end(&plan), "{check}");
+        assert_eq!(small.traffic_end(), plan.traffic_end(), "{check}");
         assert_eq!(small.expect.acked.is_some(), check == "acked");
         assert_eq!(small.expect.no_ack_during.is_empty(), check == "acked");
     }
