@@ -94,7 +94,7 @@ fn a_server_that_is_paused_and_killed_by_hand_runs_again() {
     for output in &outputs {
         output.expect_code(0);
     }
-    let row = outputs[3].stdout.lines().find(|row| row.contains("s1"));
+    let row = outputs[3].stdout.lines().find(|row| row.starts_with("s1 "));
     let mut cells = row.expect("a row of s1").split_whitespace();
     assert!(cells.any(|cell| cell == "up"), "{}", outputs[3].stdout);
 }

@@ -142,19 +142,19 @@ fn the_silence_of_the_only_new_server_needs_a_digest() {
     let result = run(&plan("mute", 1, "{at: 1s, do: {add: s3}}"), 4);
     assert!(result.to_string().contains("join-unconfirmed"), "{result}");
 
-    let workdir = plan("mute", 1, "{at: 1s, do: {add: s3}}");
-    let text = std::fs::read_to_string(workdir.path().join("plan.yaml")).expect("the plan");
     let with_digest = |run: &str| {
+        let workdir = plan("mute", 1, "{at: 1s, do: {add: s3}}");
+        let text = std::fs::read_to_string(workdir.path().join("plan.yaml")).expect("the plan");
         let system = format!(r#"system: {{"digest":{{"run":"{run}"}},"#);
         workdir.write_file("plan.yaml", &text.replace("system: {", &system));
+        workdir
     };
-    with_digest("echo 7");
-    let result = run(&workdir, 4);
+    let result = run(&with_digest("echo 7"), 4);
     assert!(result.to_string().contains("join-unconfirmed"), "{result}");
 
     // Only the first server's first digest differs from the others.
-    with_digest("sh -c 'test {name} != s1 -o -e {dir}/seen; echo $?; touch {dir}/seen'");
-    let result = run(&workdir, 0);
+    let changing = "sh -c 'test {name} != s1 -o -e {dir}/seen; echo $?; touch {dir}/seen'";
+    let result = run(&with_digest(changing), 0);
     assert!(
         result["notes"].to_string().contains("s3 joined, but"),
         "{result}"
