@@ -194,8 +194,9 @@ impl Vocabulary {
         while let Some((at_us, line)) = output.next() {
             let is_indented = |line: &str| line.starts_with('\t');
             // A stack trace, with its first line, only continues an earlier message.
-            let is_trace =
-                is_indented(line) || output.peek().is_some_and(|(_, next)| is_indented(next));
+            let is_trace = is_indented(line)
+                || line.starts_with("goroutine ")
+                || output.peek().is_some_and(|(_, next)| is_indented(next));
             let own = named.iter().copied().find(|text| line.contains(text));
             let text = if is_trace {
                 own

@@ -11,6 +11,7 @@ mod scheduler;
 mod sweeps;
 mod upgrades;
 mod verdict;
+mod vocabulary;
 
 use std::path::Path;
 use std::time::Duration;
