@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::ledger::Ledger;
 use crate::explore::Explorer;
 use crate::explore::candidate::{Candidate, Probe};
+use crate::explore::review::coverage::injections;
 use crate::explore::summary::{Ending, Origin};
 use crate::explore::trial::{Purpose, Trial};
 use crate::plan::{self, Plan, emit};
@@ -221,7 +222,5 @@ impl Explorer {
 
 /// Whether the plan's fault at this position took effect in the run.
 fn has_effect(plan: &Plan, position: usize, run: &RunResult) -> bool {
-    let mut rows = run.faults.iter();
-    (plan.faults.get(position))
-        .is_some_and(|fault| rows.any(|row| row.fault == fault.id && row.bit))
+    (plan.faults.get(position)).is_some_and(|fault| injections(fault, run).any(|row| row.bit))
 }

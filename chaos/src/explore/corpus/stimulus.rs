@@ -53,6 +53,15 @@ pub(in crate::explore) struct Stimulus {
     pub misses: u32,
 }
 
+/// The class of a stimulus. In each, other code may cause the same event.
+#[derive(PartialEq, Eq)]
+pub(in crate::explore) enum Context<'a> {
+    Load,
+    Recovery,
+    OtherFault,
+    Action(&'a str),
+}
+
 impl Injection {
     /// The injections of a run, in order. `leaders` has the time at which each leader was reported.
     pub fn of_run(plan: &Plan, result: &RunResult, leaders: &[(u64, String)]) -> Vec<Injection> {
@@ -176,9 +185,13 @@ impl Stimulus {
         self.faults.iter().find_map(|fault| fault.action.as_deref())
     }
 
-    /// Its class: the load, a recovery, another fault, or an action. In each, other code may cause the same event.
-    pub fn context(&self) -> (bool, bool, Option<&str>) {
-        (self.faults.is_empty(), self.restarts() > 0, self.action())
+    pub fn context(&self) -> Context<'_> {
+        match self.action() {
+            Some(name) => Context::Action(name),
+            None if self.faults.is_empty() => Context::Load,
+            None if self.restarts() > 0 => Context::Recovery,
+            None => Context::OtherFault,
+        }
     }
 
     /// Whether one run had both events within this many seconds.

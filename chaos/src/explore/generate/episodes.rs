@@ -56,16 +56,19 @@ pub(super) struct Sweep {
 pub(super) struct Backlog<'a> {
     kind: &'static FaultKind,
     /// In their order, each with the stimulus of its own episode.
-    queue: Vec<(Waiting<'a>, Stimulus)>,
+    queue: Vec<(Waiting<'a>, &'a Stimulus)>,
     /// The pairs at named events. Any episode that causes them may repeat one, with another delay.
-    named: Vec<(Waiting<'a>, Stimulus)>,
+    named: Vec<(Waiting<'a>, &'a Stimulus)>,
 }
 
 impl<'a> Backlog<'a> {
-    pub fn new(kind: &'static FaultKind, mut queue: Vec<(Waiting<'a>, Stimulus)>) -> Backlog<'a> {
+    pub fn new(
+        kind: &'static FaultKind,
+        mut queue: Vec<(Waiting<'a>, &'a Stimulus)>,
+    ) -> Backlog<'a> {
         // A repetition costs little if it restarts nothing.
         let named = (queue.iter()).filter(|(pair, _)| pair.is_repeatable() && !restarts(kind));
-        let named = named.cloned().collect();
+        let named = named.copied().collect();
         queue.truncate(MAX_AIMS * 8);
         Backlog { kind, queue, named }
     }
@@ -251,7 +254,7 @@ impl Sweep {
             } else {
                 let (pair, stimulus) = queue.remove(0);
                 keeps_memory |= !restarts(backlog.kind) && stimulus.restarts() == 0;
-                aims += self.add_episode(&mut backlog, Some(pair), stimulus);
+                aims += self.add_episode(&mut backlog, Some(pair), stimulus.clone());
                 // A later restart would clear the damage that this episode has done in memory.
                 if keeps_memory {
                     backlog
@@ -265,9 +268,9 @@ impl Sweep {
         named.retain(|(_, stimulus)| {
             !stimulus.faults.is_empty() && (!keeps_memory || stimulus.restarts() == 0)
         });
-        if let Some((mut pair, stimulus)) = named.choose(&mut self.schedule.rng).cloned() {
+        if let Some((mut pair, stimulus)) = named.choose(&mut self.schedule.rng).copied() {
             pair.turn = 0;
-            self.add_episode(&mut backlog, Some(pair), stimulus);
+            self.add_episode(&mut backlog, Some(pair), stimulus.clone());
         }
     }
 

@@ -188,7 +188,7 @@ impl Explorer {
         });
         let with_stimuli = queue.into_iter().filter_map(|pair| {
             let stimulus = sweep.stimulus(&pair, is_alone, limits)?;
-            (stimulus.faults.is_empty() == is_steady).then(|| (pair, stimulus.clone()))
+            (stimulus.faults.is_empty() == is_steady).then_some((pair, stimulus))
         });
         let backlog = Backlog::new(kind, with_stimuli.collect());
         let end = profile.sweep_length(sweep.schedule.pace, volume) / sweep.schedule.pace;

@@ -284,7 +284,7 @@ impl Explorer {
     }
 }
 
-pub(super) fn injections<'a>(
+pub(in crate::explore) fn injections<'a>(
     fault: &Fault,
     result: &'a RunResult,
 ) -> impl Iterator<Item = &'a FaultRow> {

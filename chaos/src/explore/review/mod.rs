@@ -1,7 +1,7 @@
 //! Records the result of each run: its coverage, its measurements, and whether its violation is a new finding.
 
 pub(super) mod comparison;
-mod coverage;
+pub(super) mod coverage;
 pub(super) mod decisions;
 mod findings;
 mod overload;
