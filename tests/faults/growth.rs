@@ -19,7 +19,7 @@ fn ask(server: &str, request: &Value) -> io::Result<Value> {
     Ok(serde_json::from_str(&line)?)
 }
 
-/// A set on the first member, to which the others forward. If `BUG` is `snapshot`, a server that joins misses the elements so far, and if
+/// A set or a queue on the first member, to which the others forward. If `BUG` is `snapshot`, a server that joins misses the elements so far, and if
 /// it is `mute`, it refuses every request.
 #[apply(role!)]
 fn growing_set() {
@@ -33,7 +33,10 @@ fn growing_set() {
         let all = ask(primary, &json!({"f": "read"})).expect("the primary runs");
         missed = all["value"].as_array().expect("a set").len();
     }
-    let elements = Mutex::new(Vec::new());
+    let elements = Mutex::new(Vec::<Value>::new());
+    let save_size =
+        |size: usize| std::fs::write(env::var("SIZE").expect("a setting"), size.to_string());
+    save_size(0).expect("a writable directory");
     let serve = |mut stream: &TcpStream| -> io::Result<()> {
         for line in BufReader::new(stream).lines() {
             let request: Value = serde_json::from_str(&line?)?;
@@ -44,11 +47,18 @@ fn growing_set() {
             } else if request["f"] == "read" {
                 json!({"type": "ok", "value": *elements.lock().expect("not poisoned")})
             } else {
-                elements
-                    .lock()
-                    .expect("not poisoned")
-                    .push(request["value"].clone());
-                json!({"type": "ok"})
+                let mut elements = elements.lock().expect("not poisoned");
+                let mut response = json!({"type": "ok"});
+                if request["f"] == "dequeue" {
+                    response = match elements.pop() {
+                        Some(element) => json!({"type": "ok", "value": element}),
+                        None => json!({"type": "fail", "error": "empty"}),
+                    };
+                } else {
+                    elements.push(request["value"].clone());
+                }
+                save_size(elements.len())?;
+                response
             };
             if let Some(all) = response["value"].as_array_mut() {
                 all.drain(..missed);
@@ -71,7 +81,7 @@ fn plan(bug: &str, members: u16, faults: &str) -> Workdir {
         "name": "growing",
         "servers": {
             "start": role("growing_set"),
-            "env": {"MEMBERS": "{servers:7000}", "OWN": "{ip}:7000", "NAME": "{name}", "BUG": bug},
+            "env": {"MEMBERS": "{servers:7000}", "OWN": "{ip}:7000", "NAME": "{name}", "BUG": bug, "SIZE": "{dir}/size"},
             "ready": {"tcp": 7000},
         },
         "clients": {"speaks": "lines"},
@@ -80,7 +90,7 @@ fn plan(bug: &str, members: u16, faults: &str) -> Workdir {
             "learn": {"run": "true", "membership": "learner"},
             "promote": {"run": "true", "membership": "promote"},
         },
-        "workloads": ["set"],
+        "workloads": ["set", "queue"],
     });
     let workdir = Workdir::new();
     workdir.write_file(
@@ -90,6 +100,17 @@ fn plan(bug: &str, members: u16, faults: &str) -> Workdir {
              traffic: [{{at: 0s, for: 3s, load: {{clients: 3, rate: 30/s}}}}]\n"
         ),
     );
+    workdir
+}
+
+fn edit_plan(workdir: &Workdir, old: &str, new: &str) {
+    let text = std::fs::read_to_string(workdir.path().join("plan.yaml")).expect("the plan");
+    workdir.write_file("plan.yaml", &text.replace(old, new));
+}
+
+fn with_digest(workdir: Workdir, run: &str) -> Workdir {
+    let system = format!(r#"system: {{"digest":{{"run":"{run}"}},"#);
+    edit_plan(&workdir, "system: {", &system);
     workdir
 }
 
@@ -142,23 +163,49 @@ fn the_silence_of_the_only_new_server_needs_a_digest() {
     let result = run(&plan("mute", 1, "{at: 1s, do: {add: s3}}"), 4);
     assert!(result.to_string().contains("join-unconfirmed"), "{result}");
 
-    let with_digest = |run: &str| {
-        let workdir = plan("mute", 1, "{at: 1s, do: {add: s3}}");
-        let text = std::fs::read_to_string(workdir.path().join("plan.yaml")).expect("the plan");
-        let system = format!(r#"system: {{"digest":{{"run":"{run}"}},"#);
-        workdir.write_file("plan.yaml", &text.replace("system: {", &system));
-        workdir
-    };
-    let result = run(&with_digest("echo 7"), 4);
+    let mute = || plan("mute", 1, "{at: 1s, do: {add: s3}}");
+    let result = run(&with_digest(mute(), "echo 7"), 4);
     assert!(result.to_string().contains("join-unconfirmed"), "{result}");
 
     // Only the first server's first digest differs from the others.
     let changing = "sh -c 'test {name} != s1 -o -e {dir}/seen; echo $?; touch {dir}/seen'";
-    let result = run(&with_digest(changing), 0);
+    let result = run(&with_digest(mute(), changing), 0);
     assert!(
         result["notes"].to_string().contains("s3 joined, but"),
         "{result}"
     );
+}
+
+#[apply(simulated!)]
+fn servers_that_only_forward_do_not_confirm_their_join() {
+    let result = run(&plan("none", 1, GROWTH), 0);
+    assert!(
+        result["notes"].to_string().contains("is not confirmed"),
+        "{result}"
+    );
+
+    let faults =
+        "{at: 200ms, do: {add: s2}}, {at: 400ms, do: {add: s3}}, {at: 2s, pause: s1, for: 12s}";
+    let workdir = plan("none", 1, faults);
+    edit_plan(&workdir, "for: 3s, load", "for: 16s, load");
+    let result = run(&workdir, 4);
+    assert!(result.to_string().contains("join-unconfirmed"), "{result}");
+}
+
+#[apply(simulated!)]
+fn the_digests_of_a_queue_are_compared_before_and_after_it_is_drained() {
+    // The new servers differ from the first while it has elements, and then only once it has none.
+    let drained = "sh -c 'test {name} = s1 -a $(cat {dir}/size) = 0; echo $?'";
+    for digest in ["cat {dir}/size", drained] {
+        let workdir = with_digest(plan("none", 1, GROWTH), digest);
+        edit_plan(&workdir, "settle:", "workload: queue\nsettle:");
+        edit_plan(&workdir, "30/s", "30/s, mix: {enqueue: 1}");
+        let result = run(&workdir, 1);
+        assert!(
+            result["reasons"].to_string().contains("converged"),
+            "{result}"
+        );
+    }
 }
 
 #[apply(simulated!)]

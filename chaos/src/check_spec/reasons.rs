@@ -46,7 +46,7 @@ reasons! {
     FaultIneffective "fault-ineffective" "A fault failed or had no effect, or too few random faults had one."
         "Fix the quoted error, or aim the fault at a running server, or at a link, port or file that is in use. For `random`, try another seed or a longer period.";
     JoinUnconfirmed "join-unconfirmed" "Nothing shows that any server joined a cluster that began with one member."
-        "Add a `digest` to the description (not for `queue`, which ends empty), or kill the first server during the traffic so that a new one must serve. If every server should answer clients, read the new servers' logs.";
+        "Add a `digest` to the description (a `queue` must not be empty when the traffic ends), or kill the first server during the traffic, for longer than a failover takes. If every server should answer clients, read the new servers' logs.";
     SkewMissed "skew-missed" "A clock fault did not reach the server's own program."
         "Run a server program whose clock can be skewed, or remove the clock fault.";
     EventMissing "event-missing" "A required event did not occur, or cannot be observed."

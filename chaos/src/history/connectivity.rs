@@ -377,7 +377,8 @@ impl Connectivity {
         open
     }
 
-    fn spans_where(&self, predicate: impl Fn(u64) -> bool) -> Vec<(u64, u64)> {
+    /// Sorted, disjoint spans in which a predicate on the connectivity holds.
+    pub(crate) fn spans_where(&self, predicate: impl Fn(u64) -> bool) -> Vec<(u64, u64)> {
         let mut spans: Vec<(u64, u64)> = Vec::new();
         for (index, &from_us) in self.change_times.iter().enumerate() {
             let to_us = self

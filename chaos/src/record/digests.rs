@@ -31,7 +31,8 @@ pub struct ShardDigests {
     /// Whether all their digests were empty.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub began_empty: bool,
-    /// Whether some server printed a digest that the shard already had when the run began.
+    /// Whether some server printed a digest that the shard already had when the run began. A queue that is drained only by the final
+    /// reads of a growing cluster has changed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unchanged: bool,
     /// Number of the shard's servers that are down or removed.

@@ -1,4 +1,4 @@
-//! Collects the replicas' digests after the final reads, in rounds until those of each shard are equal.
+//! Collects the replicas' digests at the end of a run, in rounds until those of each shard are equal.
 //!
 //! One round with equal digests ends a shard's comparison, so state that moves now and then does no harm. A difference
 //! is followed until `settle` or `converged_within` is over and the digests have stopped changing. The `converged` check judges the last round.
@@ -9,6 +9,7 @@ use super::{Progress, Run, RunAbort, SHORT_TICK, TimeLimit};
 use crate::history::micros;
 use crate::record::{Digests, NO_REPLICA, ShardDigests};
 use crate::system::DigestProbe;
+use crate::workload::Model;
 
 const STABLE: Duration = Duration::from_micros(ShardDigests::STABLE_US);
 /// Time for which an optional command that fails is repeated.
@@ -28,11 +29,38 @@ impl<'a> Run<'a> {
             .filter(|_| !self.plan.expect.omits("converged"))
     }
 
-    /// `None` if there is nothing to compare, or the result could not affect the run.
-    pub(super) fn compare_digests(
+    /// Compares the digests of a growing cluster's queue. Once the final reads have drained it, it looks like that of a server that
+    /// never joined.
+    pub(super) fn compare_undrained_digests(
         &mut self,
         settle: TimeLimit,
     ) -> Result<Option<Digests>, RunAbort> {
+        if self.plan.workload != Model::Queue || self.plan.newcomers().is_empty() {
+            return Ok(None);
+        }
+        self.compare_digests(settle)
+    }
+
+    /// The comparison after the final reads, unless the one before them has already shown a difference.
+    pub(super) fn compare_final_digests(
+        &mut self,
+        settle: TimeLimit,
+        undrained: Option<Digests>,
+    ) -> Result<Option<Digests>, RunAbort> {
+        let earlier = undrained.iter().flat_map(|digests| &digests.shards);
+        if earlier.clone().any(ShardDigests::differ) {
+            return Ok(undrained);
+        }
+        let mut digests = self.compare_digests(settle)?;
+        let shards = digests.iter_mut().flat_map(|digests| &mut digests.shards);
+        for (shard, earlier) in shards.zip(earlier) {
+            shard.is_unchanged &= earlier.is_unchanged || !earlier.failed.is_empty();
+        }
+        Ok(digests)
+    }
+
+    /// `None` if there is nothing to compare, or the result could not affect the run.
+    fn compare_digests(&mut self, settle: TimeLimit) -> Result<Option<Digests>, RunAbort> {
         let Some(probe) = self
             .digest_probe()
             .filter(|_| self.tracker.level().is_some())

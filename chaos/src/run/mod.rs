@@ -285,8 +285,9 @@ impl Run<'_> {
         self.abandon_reconfigs();
         // Replicas get the whole limit for the probe's last write.
         limit.from = limit.from.max(self.await_probe()?);
+        let undrained = self.compare_undrained_digests(limit)?;
         self.final_reads(limit)?;
-        self.digests = self.compare_digests(limit)?;
+        self.digests = self.compare_final_digests(limit, undrained)?;
         self.final_polls(limit)?;
         self.roll_call(limit)
     }

@@ -7,6 +7,7 @@ use rand::seq::IndexedRandom;
 use super::schedule::Schedule;
 use crate::explore::candidate::fault::{Action, Argument};
 use crate::explore::profile::Profile;
+use crate::external::check::joins::TAKEOVER_TIME;
 use crate::fault::kill::KILL;
 use crate::fault::pause::PAUSE;
 use crate::fault::step::STEP;
@@ -191,10 +192,17 @@ impl Schedule {
     /// Takes the only initial member down once the others have joined. Clients can then be served only if those really have.
     fn depose_founder(&mut self, last_addition: usize) {
         let founder = self.servers[0].clone();
-        let kind = self.pick_kind(&[(&KILL, 3), (&PAUSE, 1)]);
+        // Requests to a paused server hang, so the clients may send the others none.
+        let kind = if self.kinds.contains(KILL.name) {
+            &KILL
+        } else {
+            &PAUSE
+        };
         let outage = self.action(kind, &founder);
-        self.add_after(last_addition, FOUNDER_OUTAGE.0, FOUNDER_OUTAGE.1, outage);
-        self.end += FOUNDER_OUTAGE.0 + FOUNDER_OUTAGE.1;
+        let (gap, usual) = FOUNDER_OUTAGE;
+        let lasts = usual.max(2.0 * TAKEOVER_TIME.as_secs_f64() / self.pace);
+        self.add_after(last_addition, gap, lasts, outage);
+        self.end += gap + lasts;
     }
 
     pub(super) fn crash_delay(&mut self) -> f64 {

@@ -75,8 +75,12 @@ impl Explorer {
         });
         let required = Vec::from_iter(required.map(|(kind, _)| kind.name));
         let has_digest = (plan.system.description()).is_some_and(|it| it.operator.digest.is_some());
-        if trial.candidate.members > Some(1) && self.profile.sizes[0] > 3 && !has_digest {
-            self.report.add_note("a join is checked only if followers answer clients; otherwise that needs `digest` in the description".to_owned());
+        // Only an outage of the only initial member confirms a join otherwise.
+        let deposes_founder = trial.candidate.members == Some(1)
+            && plan.cluster.servers > 2
+            && kinds.contains(KILL.name);
+        if trial.candidate.members.is_some() && !has_digest && !deposes_founder {
+            self.report.add_note("some joins were not confirmed: a server outside the cluster can be ready and forward requests; that needs `digest` in the description".to_owned());
         }
         let evidence = &mut self.report.evidence;
         for check in &result.checks {

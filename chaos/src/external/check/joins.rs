@@ -2,14 +2,25 @@
 //!
 //! A command that succeeds and a readiness probe that passes are no evidence: both also occur if the server runs outside the
 //! cluster. Silence is no violation either, because some systems serve only through their leader.
+//!
+//! A join is *confirmed* if the new server has the cluster's state, or if clients are served without the first server. An answer
+//! does not confirm it, because a server outside the cluster may forward requests. Most servers that forward have joined, though,
+//! so an answer permits a pass with a note, unless the new servers had to take over and did not.
+
+use std::time::Duration;
 
 use paxosctl_judge::workloads::Operation;
 use paxosctl_text::sanitize;
 
 use super::context::Context;
 use crate::check::Doubt;
+use crate::history::micros;
 use crate::record::NO_REPLICA;
 use crate::result::ReasonCode;
+
+/// The new servers must take over once the first server has been out for this long.
+pub(crate) const TAKEOVER_TIME: Duration = Duration::from_secs(2);
+const CHANGED_DIGEST: &str = "a `digest` that ends up different from an empty server's";
 
 /// The new servers whose addition is complete. Empty if the roll call has found a violation, which says more.
 fn added_servers<'a>(context: &'a Context) -> Vec<&'a str> {
@@ -23,9 +34,8 @@ fn added_servers<'a>(context: &'a Context) -> Vec<&'a str> {
     additions.map(|addition| &*addition.server).collect()
 }
 
-/// Whether the server has answered a client, or has the state of an initial member. The leader probe is no evidence, because a server
-/// outside the cluster may lead a cluster of its own.
-fn has_joined(context: &Context, server: &str) -> bool {
+/// The leader probe is no answer, because a server outside the cluster may lead a cluster of its own.
+fn has_answered(context: &Context, server: &str) -> bool {
     let history = context.history;
     let mut attendances = (history.circumstances.roll_call.iter()).flat_map(|call| &call.servers);
     let mut operations = history.asked.operations.iter();
@@ -34,7 +44,6 @@ fn has_joined(context: &Context, server: &str) -> bool {
         attendance.server.as_deref() == Some(server)
             && (attendance.read.after || attendance.write.after)
     }) || operations.any(|operation| operation.is_ok() && was_served_by_it(operation))
-        || shares_digest(context, server)
 }
 
 /// A server outside the cluster stays in the initial state, to which the cluster may return, as a drained queue does.
@@ -52,16 +61,25 @@ fn shares_digest(context: &Context, server: &str) -> bool {
     })
 }
 
-/// Whether a client was served while the first server was down or isolated. This needs no response that names its server.
+/// Whether the first server was down, or cut off from all other servers.
+fn is_founder_out(context: &Context, at_us: u64) -> bool {
+    let (servers, connectivity) = (&context.history.header.servers, &context.connectivity);
+    servers.split_first().is_some_and(|(founder, others)| {
+        connectivity.processes.surely_out(founder, at_us)
+            || (others.iter()).all(|peer| connectivity.surely_cut(founder, peer, at_us))
+    })
+}
+
+/// Whether a client was served while it could not reach the first server. This needs no response that names its server.
 fn has_served_without_founder(context: &Context) -> bool {
     let (history, connectivity) = (context.history, &context.connectivity);
-    let Some((founder, others)) = history.header.servers.split_first() else {
+    let Some(founder) = history.header.servers.first() else {
         return false;
     };
     let is_out = |client: &str, at_us| {
-        let mut peers = others.iter().map(String::as_str).chain([client]);
-        connectivity.processes.surely_out(founder, at_us)
-            || peers.all(|peer| connectivity.surely_cut(founder, peer, at_us))
+        is_founder_out(context, at_us)
+            && (connectivity.processes.surely_out(founder, at_us)
+                || connectivity.surely_cut(founder, client, at_us))
     };
     history.asked.operations.iter().any(|operation| {
         let client = history.asked.client(operation);
@@ -71,12 +89,54 @@ fn has_served_without_founder(context: &Context) -> bool {
     })
 }
 
-/// Whether the cluster began with one member, and may have that member alone at the end.
-fn may_not_have_grown(context: &Context, added: &[&str]) -> bool {
-    context.plan.initial_members() == 1
-        && !added.is_empty()
-        && !added.iter().any(|server| has_joined(context, server))
-        && !has_served_without_founder(context)
+/// Whether the new servers failed a request that was sent once they were a quorum without the first, and had had the time to take
+/// over. An earlier request tells nothing, because even a member may have forwarded it to the first server.
+fn has_failed_takeover(context: &Context) -> bool {
+    let (history, connectivity) = (context.history, &context.connectivity);
+    let founder = history.header.servers.first().map(String::as_str);
+    let mut spans = connectivity.spans_where(|at_us| {
+        is_founder_out(context, at_us) && !connectivity.serving(at_us).is_empty()
+    });
+    spans.retain_mut(|(from_us, to_us)| {
+        *from_us += micros(TAKEOVER_TIME);
+        from_us < to_us
+    });
+    history.asked.operations.iter().any(|operation| {
+        let has_hung = operation.returned_us - operation.called_us > micros(TAKEOVER_TIME / 2);
+        (has_hung || !operation.is_ok())
+            && history.asked.server(operation) != founder
+            && (spans.iter())
+                .any(|&(from_us, to_us)| (from_us..to_us).contains(&operation.called_us))
+    })
+}
+
+/// What a run shows about a cluster that began with one member.
+#[derive(PartialEq, Eq)]
+enum Growth {
+    Confirmed,
+    /// New servers have answered, but never had to do so without the first server.
+    Plausible,
+    /// New servers have answered, but only while the first server could serve.
+    NoTakeover,
+    Silent,
+}
+
+/// `None` if the cluster began with several members, or got no new server.
+fn growth(context: &Context, added: &[&str]) -> Option<Growth> {
+    if context.plan.initial_members() > 1 || added.is_empty() {
+        return None;
+    }
+    let is_confirmed = added.iter().any(|server| shares_digest(context, server))
+        || has_served_without_founder(context);
+    Some(if is_confirmed {
+        Growth::Confirmed
+    } else if !added.iter().any(|server| has_answered(context, server)) {
+        Growth::Silent
+    } else if has_failed_takeover(context) {
+        Growth::NoTakeover
+    } else {
+        Growth::Plausible
+    })
 }
 
 fn list(servers: &[&str]) -> String {
@@ -87,30 +147,54 @@ fn list(servers: &[&str]) -> String {
 /// servers must answer.
 pub(super) fn doubt(context: &Context) -> Option<Doubt> {
     let added = added_servers(context);
-    may_not_have_grown(context, &added).then(|| {
-        let text = format!(
-            "nothing shows that {} joined: no new server is known to have answered a client, or printed a `digest` of the first server's writes",
-            list(&added)
-        );
-        Doubt::blocking(ReasonCode::JoinUnconfirmed, "settled", text)
-    })
+    let lack = match growth(context, &added)? {
+        Growth::Confirmed | Growth::Plausible => return None,
+        Growth::NoTakeover => "served a client while the first server was out",
+        Growth::Silent => "answered a client",
+    };
+    let text = format!(
+        "nothing shows that {} joined: no new server is known to have {lack}, or printed a `digest` of the first server's writes",
+        list(&added)
+    );
+    Some(Doubt::blocking(
+        ReasonCode::JoinUnconfirmed,
+        "settled",
+        text,
+    ))
 }
 
 /// The notes on new servers that the run could not check completely.
 pub(super) fn notes(context: &Context) -> Vec<String> {
     let added = added_servers(context);
-    if may_not_have_grown(context, &added) {
+    let growth = growth(context, &added);
+    if matches!(growth, Some(Growth::NoTakeover | Growth::Silent)) {
         return Vec::new();
     }
-    let (mut joined, unconfirmed): (Vec<&str>, Vec<&str>) =
-        added.iter().partition(|server| has_joined(context, server));
+    let (mut joined, others): (Vec<&str>, Vec<&str>) = added
+        .iter()
+        .partition(|server| shares_digest(context, server));
+    let (answering, unknown): (Vec<&str>, Vec<&str>) = others
+        .iter()
+        .partition(|server| has_answered(context, server));
     let mut notes = Vec::new();
-    if !unconfirmed.is_empty() {
+    if growth != Some(Growth::Confirmed) && !answering.is_empty() {
+        let outage = if growth.is_some() {
+            ", or requests during an outage of the first server"
+        } else {
+            ""
+        };
         notes.push(format!(
-            "{} answered no client, so the join was not checked; that needs a `digest` that differs from an empty server's",
-            list(&unconfirmed)
+            "the join of {} is not confirmed, because a server outside the cluster may forward requests; that needs {CHANGED_DIGEST}{outage}",
+            list(&answering)
         ));
     }
+    if !unknown.is_empty() {
+        notes.push(format!(
+            "no answer is known to have come from {}; to confirm each join, a run needs {CHANGED_DIGEST}",
+            list(&unknown)
+        ));
+    }
+    joined.extend(answering);
     let roll_call = context.circumstances.roll_call.iter();
     let silent = Vec::from_iter(roll_call.flat_map(|call| call.silent_newcomers()));
     joined.retain(|server| silent.contains(server));

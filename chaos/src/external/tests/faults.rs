@@ -67,25 +67,34 @@ pub(super) fn add_action(
 
 /// Kills s1 from 300 to 500 ms.
 pub(super) fn kill(run: &mut SyntheticRun) {
-    let node = "s1".to_owned();
-    let nodes = vec![node.clone()];
+    kill_during(run, &["s1"], 300..500);
+}
+
+pub(super) fn kill_during(run: &mut SyntheticRun, servers: &[&str], millis: std::ops::Range<u64>) {
+    let nodes = Vec::from_iter(servers.iter().map(|&server| server.to_owned()));
     run.plan.faults = vec![fault(parse_spec(&format!("kill: [{}]", nodes.join(", "))))];
-    let status = "signal 9".to_owned();
-    let exited = NodeChange::Exited {
-        node: node.clone(),
-        status,
-    };
+    let exited = nodes.iter().cloned().map(|node| NodeChange::Exited {
+        node,
+        status: "signal 9".to_owned(),
+    });
     let killed = Action::Kill {
         nodes: nodes.clone(),
     };
-    add_action(run, FaultStep::Break, 300, killed, vec![exited]);
-    let started = NodeChange::Started { node, pid: 7 };
+    add_action(
+        run,
+        FaultStep::Break,
+        millis.start,
+        killed,
+        exited.collect(),
+    );
+    let started = (nodes.iter().cloned()).map(|node| NodeChange::Started { node, pid: 7 });
+    let started = started.collect();
     add_action(
         run,
         FaultStep::Heal,
-        500,
+        millis.end,
         Action::Start { nodes },
-        vec![started],
+        started,
     );
 }
 

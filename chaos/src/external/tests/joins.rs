@@ -2,21 +2,25 @@
 
 use paxosctl_tables::link::{LinkFault, Rule, Side};
 
-use super::faults::{add_action, kill};
+use super::faults::{add_action, kill, kill_during};
 use super::{SyntheticRun, synthetic_run};
 use crate::history::{FaultStep, Line};
 use crate::record::{Digests, Removal, ShardDigests};
 use crate::result::Verdict;
 use crate::system::Claim;
 use crate::under_test::{Action, NodeChange};
-use crate::workload::Model;
+use crate::workload::{Model, Outcome};
 
 /// A run in which the servers beyond `members` were added at once, and no response names its server.
 fn growth(members: u16) -> SyntheticRun {
+    growth_with(members, "")
+}
+
+fn growth_with(members: u16, operations: &str) -> SyntheticRun {
     let appends = (1..90).map(|number| format!("ann {number}0..{number}5 append {number}\n"));
-    let all = Vec::from_iter(1..90);
+    let all = Vec::from_iter(1..=90);
     let script = format!(
-        "{}final 1000\nbob 1010..1020 read {all:?}",
+        "{}{operations}\nann 4500..4505 append 90\nfinal 5000\nbob 5010..5020 read {all:?}",
         String::from_iter(appends)
     );
     let mut run = synthetic_run(Model::Log, Claim::Linearizable, &script);
@@ -65,7 +69,10 @@ fn unchecked(members: u16, change: impl FnOnce(&mut SyntheticRun)) -> Option<Str
     }
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
     let notes = result.notes.iter();
-    let parts = notes.filter_map(|note| note.split_once(" answered no client, so"));
+    let parts = notes.filter_map(|note| {
+        note.strip_prefix("no answer is known to have come from ")?
+            .split_once(';')
+    });
     Some(parts.map(|(servers, _)| servers).collect())
 }
 
@@ -139,4 +146,51 @@ fn service_without_the_first_server_is_evidence_only_if_nobody_can_reach_it() {
         };
         assert_eq!(unchecked(1, cut).as_deref(), expected, "{peer}");
     }
+}
+
+#[test]
+fn answers_alone_do_not_outweigh_a_failed_takeover() {
+    let inconclusive = "have served a client while the first server was out";
+    let noted = "the join of s2 is not confirmed";
+    for (down, times, failing_server, expected) in [
+        (&["s1"][..], "3100..3105!", "s2", inconclusive),
+        (&["s1"], "2900..3900!", "s2", noted),
+        (&["s1"], "4100..4105!", "s2", noted),
+        (&["s1"], "3100..3105!", "s1", noted),
+        (&["s1", "s3"], "3100..3105!", "s2", noted),
+        (&["s1"], "3100..4200", "s2", inconclusive),
+        (&["s1"], "3900..4200", "s2", noted),
+    ] {
+        let all = Vec::from_iter(1..90);
+        let mut run = growth_with(
+            1,
+            &format!("ann 1500..1505! append 98\nann {times} read {all:?}"),
+        );
+        for line in &mut run.lines {
+            if let Line::Return(response) = line {
+                let has_failed = response.outcome == Outcome::Fail;
+                response.server = Some(if has_failed { failing_server } else { "s2" }.to_owned());
+            }
+        }
+        kill_during(&mut run, down, 1_000..4_000);
+        let result = run.check();
+        let text = format!("{:?} {:?}", result.reasons, result.notes);
+        assert!(text.contains(expected), "{down:?} {times}: {text}");
+        assert_eq!(result.verdict == Verdict::Pass, expected == noted, "{text}");
+    }
+}
+
+#[test]
+fn the_answers_of_a_server_that_joins_several_members_get_a_note() {
+    let mut run = growth(2);
+    name_server(&mut run, Some("s3"));
+    let is_noted = |run: &SyntheticRun| {
+        run.check()
+            .notes
+            .concat()
+            .contains("the join of s3 is not confirmed")
+    };
+    assert!(is_noted(&run));
+    print_digests(&mut run, ["7"; 3]);
+    assert!(!is_noted(&run));
 }
