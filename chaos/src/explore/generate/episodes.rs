@@ -23,7 +23,7 @@ use crate::explore::modes::Mode;
 use crate::explore::profile::Profile;
 use crate::explore::trial::{Purpose, Trial};
 use crate::fault::pause::PAUSE;
-use crate::fault::{FaultEffect, FaultKind};
+use crate::fault::{FaultEffect, FaultKind, SelectorKind};
 use crate::plan::Failpoint;
 use crate::workload::Model;
 
@@ -224,7 +224,9 @@ impl Sweep {
                     self.scope.victim.is_some()
                         || (schedule.has_leader && schedule.servers.len() > 1)
                 }
-                "servers" => true,
+                // A partition that cut no server from another has no side to repeat.
+                "servers" => FaultKind::by_name(&fault.kind)
+                    .is_none_or(|kind| kind.target != SelectorKind::Groups),
                 names => (names.split(','))
                     .all(|name| schedule.servers.iter().any(|server| server == name)),
             };

@@ -15,6 +15,7 @@ use std::time::Duration;
 use paxosctl_text::count;
 
 use super::Explorer;
+use super::corpus::ledger::AimOutcome;
 use super::modes::Mode;
 use super::summary::evidence::Symptom;
 use super::summary::obligations::Need;
@@ -162,7 +163,7 @@ impl Explorer {
                 ));
             }
             return Recorded {
-                retry: self.follow_up(trial, result, is_overloaded),
+                retry: self.follow_up(trial, plan, result, is_overloaded),
                 ..Recorded::default()
             };
         }
@@ -253,6 +254,12 @@ impl Explorer {
     /// Records a trial that could not be run. What calibration cannot run is left out of the search.
     pub fn record_failure(&mut self, trial: &Trial, reason: &str) {
         self.note_tried(trial, None);
+        let aims = trial.candidate.aims();
+        let aims = Vec::from_iter(aims.map(|(_, aim)| (aim, AimOutcome::NeverFired)));
+        // The next sweep would otherwise begin with the same pair, and fail likewise.
+        if !aims.is_empty() {
+            self.corpus.ledger.add_sweep(&aims, false);
+        }
         let first_line = reason.lines().next().unwrap_or_default();
         let first_line = first_line.trim_start_matches("error: ");
         let note = match trial.purpose {

@@ -24,8 +24,10 @@ use crate::explore::modes::Mode;
 use crate::explore::queue::Rank;
 use crate::explore::summary::evidence::{Suspicion, Symptom};
 use crate::explore::trial::{Attempt, Purpose, Trial};
+use crate::fault::FaultEffect;
 use crate::fault::restart::RESTART;
 use crate::history::micros;
+use crate::plan::Plan;
 use crate::result::{InconclusiveCause, Outcome, RunResult};
 use crate::system::Release;
 use crate::workload::Model;
@@ -127,6 +129,7 @@ impl Explorer {
     pub(in crate::explore) fn follow_up(
         &mut self,
         trial: &Trial,
+        plan: &Plan,
         result: &RunResult,
         is_overloaded: bool,
     ) -> Option<Trial> {
@@ -162,7 +165,7 @@ impl Explorer {
             Purpose::Screening if symptom.is_none() => return self.simpler_trial(trial),
             Purpose::Screening => return self.repeat_alone(trial, None, symptom, probe),
             Purpose::Search(_) if trial.attempt == Attempt::First => {
-                symptom.and_then(|symptom| self.repeat_search(trial, result, symptom, &probe))
+                symptom.and_then(|symptom| self.repeat_search(trial, plan, result, symptom, &probe))
             }
             _ => None,
         };
@@ -244,6 +247,7 @@ impl Explorer {
     fn repeat_search(
         &mut self,
         trial: &Trial,
+        plan: &Plan,
         result: &RunResult,
         symptom: Symptom,
         probe: &Trial,
@@ -253,7 +257,9 @@ impl Explorer {
         let is_first_saturated =
             trial.candidate.is_saturating && !self.probes.has_silent_saturation;
         self.probes.has_silent_saturation |= is_first_saturated;
-        let follows_action = matches!(&trial.candidate.actions()[..], [action] if stalls_without_outage(result) && self.probes.silent_actions.insert((*action).to_owned()));
+        let pace = Duration::from_secs_f64(self.profile.timing.pace().0);
+        let follows_action = stalling_action(plan, result, pace)
+            .is_some_and(|action| self.probes.silent_actions.insert(action));
         let last_step = trial
             .candidate
             .faults
@@ -311,14 +317,23 @@ fn may_fall_silent(trial: &Trial, result: &RunResult) -> bool {
     result.is_chat() || trial.candidate.workload == Model::Mutex
 }
 
-/// Whether the last fault before the writes stopped neither restarted a server nor cut a link.
-fn stalls_without_outage(result: &RunResult) -> bool {
-    let earlier = result.faults.iter().filter(|row| {
-        !row.never_fired() && Some(row.fired_at_us) <= result.write_stall.map(|it| it.from_us)
+/// The last action that took effect before the writes stopped, unless a fault has since restarted a server or cut a link. A stall
+/// begins at the last acknowledgement, so the fault that causes it may come up to `margin` later.
+fn stalling_action(plan: &Plan, result: &RunResult, margin: Duration) -> Option<String> {
+    let until_us = result.write_stall?.from_us + micros(margin);
+    let earlier = (result.faults.iter()).filter(|row| row.bit && row.fired_at_us <= until_us);
+    let actions = earlier.clone().filter_map(|row| {
+        let fault = plan.faults.iter().find(|fault| fault.id == row.fault)?;
+        match fault.spec.effect() {
+            FaultEffect::Step(name) => Some((row.fired_at_us, name)),
+            _ => None,
+        }
     });
-    earlier
-        .max_by_key(|row| row.fired_at_us)
-        .is_some_and(|row| row.ready_us.is_none() && row.links.is_empty())
+    let (at_us, name) = actions.max()?;
+    let mut since = earlier.filter(|row| row.fired_at_us >= at_us);
+    since
+        .all(|row| row.ready_us.is_none() && row.links.is_empty())
+        .then_some(name)
 }
 
 /// Whether the final reads were incomplete.
@@ -366,4 +381,40 @@ pub(in crate::explore) fn with_traffic_until_settled(trial: &Trial, factor: f64)
     let [length, limit] = [limit * factor + 1.0, limit].map(Duration::from_secs_f64);
     longer.candidate.probe = Some(Probe { length, limit });
     longer
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::result::{FaultRow, WriteStall};
+
+    #[test]
+    fn a_stall_is_due_to_an_action_only_if_no_outage_explains_it() {
+        let text = "version: 1\nsystem: etcd\ncluster: {servers: 3}\ntraffic: [{at: 0s, for: 9s, load: {clients: 1}}]\n\
+            faults: [{at: 1s, do: {defrag: s1}}, {at: 2s, pause: s2, for: 1s}, {at: 4s, kill: s1, restart_after: 1s}]";
+        let plan = crate::plan::parse(Path::new("plan.yaml"), text).expect("a plan");
+        let row = |fault: &str, millis: u64| FaultRow {
+            fault: fault.to_owned(),
+            fired_at_us: millis * 1000,
+            ready_us: (fault == "f3").then_some(1),
+            bit: true,
+            ..FaultRow::default()
+        };
+        // The writes stop at 3 s.
+        for (action_ms, kill_ms, expected) in [
+            (1000, 4000, Some("defrag")),
+            (3100, 4000, Some("defrag")),
+            (5000, 4000, None),
+            (1000, 3100, None),
+        ] {
+            let mut result = RunResult::could_not_run("plan", 1, "", String::new());
+            result.faults = vec![row("f1", action_ms), row("f2", 2000), row("f3", kill_ms)];
+            let (from_us, to_us) = (3_000_000, 9_000_000);
+            result.write_stall = Some(WriteStall { from_us, to_us });
+            let action = stalling_action(&plan, &result, Duration::from_millis(500));
+            assert_eq!(action.as_deref(), expected, "{action_ms} {kill_ms}");
+        }
+    }
 }

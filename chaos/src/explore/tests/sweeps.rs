@@ -501,3 +501,36 @@ fn a_function_of_the_recovery_gets_the_fault_that_led_to_it() {
     );
     assert!(others.iter().any(|plan| plan.source.contains("\"apply\"")));
 }
+
+#[test]
+fn a_partition_without_sides_is_not_repeated() {
+    let mut explorer = explorer("survives: [partition]");
+    let entries = explorer.corpus.ledger.events.values_mut();
+    let faults = entries
+        .flat_map(|entry| &mut entry.stimuli)
+        .flat_map(|stimulus| &mut stimulus.faults);
+    assert!(
+        faults
+            .map(|fault| fault.target = "servers".to_owned())
+            .count()
+            > 0
+    );
+    for (trial, _) in sweep(&mut explorer, 5, false, as_planned) {
+        assert!(
+            trial
+                .candidate
+                .aims()
+                .all(|(_, aim)| aim.stimulus.faults.is_empty())
+        );
+    }
+}
+
+#[test]
+fn the_pairs_of_a_sweep_that_cannot_start_move_to_the_back() {
+    let mut explorer = explorer(LEADER);
+    let trial = explorer.sweep("run-1".to_owned(), false, &Limits::default());
+    let trial = trial.expect("a sweep");
+    explorer.record_failure(&trial, "invalid");
+    let (_, aim) = trial.candidate.aims().next().expect("an aim");
+    assert!(explorer.ledger().events[&aim.event].pairs[aim.kind].is_deferred);
+}
