@@ -190,3 +190,33 @@ fn memory_is_measured_only_in_real_time() {
         ["growth-memory", "growth-open-files"]
     );
 }
+
+#[apply(slow!)]
+fn an_announced_exit_is_followed_by_a_restart() {
+    let announce = "echo lost its session";
+    for (exits, ending, violated) in [
+        (2, format!("{announce}; kill -ABRT $$"), None),
+        (2, "exit 1".to_owned(), Some("nodes-alive")),
+        (2, format!("{announce}; kill -SEGV $$"), Some("nodes-alive")),
+        (1000, format!("{announce}; exit 1"), Some("settled")),
+    ] {
+        let workdir = project("", 3, &format!("{RESTART}settle: 3s\n"));
+        // Each of these restarts leaves a helper behind, which holds the lock that the next one needs.
+        let script = format!(
+            "#!/bin/sh\necho >> \"$1/starts\"\nexec 9> \"$1/lock\"\nflock -n 9 || exit 2\nstarts=$(wc -l < \"$1/starts\")\n\
+             if [ $starts -gt 1 -a $starts -le $((1 + {exits})) ]; then sleep 60 & sleep 0.3; {ending}; fi\n\
+             exec python3 -S \"$0.py\"\n"
+        );
+        workdir.write_script("kv", &script);
+        let description = std::fs::read_to_string(workdir.path().join("kv.yaml")).expect("a file");
+        let keys = "start: './kv {dir}', may_exit: lost its session";
+        workdir.write_file("kv.yaml", &description.replace("start: ./kv", keys));
+        let output = workdir.simulate("plan.yaml");
+        let result = output.expect_code(i32::from(violated.is_some())).json();
+        let checks = checks_with(&result, "violated");
+        assert_eq!(checks.first().copied(), violated, "{result}");
+        let note = "s1 was restarted after 2 exits that `may_exit` allows";
+        let is_noted = result["notes"].to_string().contains(note);
+        assert_eq!(is_noted, violated.is_none(), "{result}");
+    }
+}

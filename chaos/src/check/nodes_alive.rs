@@ -1,6 +1,6 @@
 //! Checks that no process exits unexpectedly: only the plan takes nodes down (P4, P7).
 
-use paxosctl_text::{count, sanitize};
+use paxosctl_text::{count, sanitize, timestamp};
 
 use super::{CheckBase, Findings};
 use crate::history::output_index::starts_stack_trace;
@@ -94,6 +94,20 @@ pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
     findings.count_as(None, "process", "exited unexpectedly");
     let summary = count(processes as u64, "process").replace("processs", "processes");
     findings.finish(processes as u64, summary)
+}
+
+/// The notes on the servers that exited by design.
+pub(crate) fn notes(base: &CheckBase) -> Vec<String> {
+    let exits = base.circumstances.allowed_exits_us.iter();
+    let notes = exits.filter_map(|(server, times_us)| {
+        Some(format!(
+            "{} was restarted after {} that `may_exit` allows, first at {}",
+            sanitize(server),
+            count(times_us.len() as u64, "exit"),
+            timestamp(*times_us.first()?)
+        ))
+    });
+    notes.collect()
 }
 
 impl CheckBase<'_> {

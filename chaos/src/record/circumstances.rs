@@ -45,6 +45,9 @@ pub struct Circumstances {
     pub client_outages: Vec<ClientOutage>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub shutdown_crashes: Vec<ShutdownCrash>,
+    /// For each server, the times of the exits that `may_exit` allows.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub allowed_exits_us: BTreeMap<String, Vec<u64>>,
     /// The servers whose readiness probe did not pass after healing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unready: Vec<String>,

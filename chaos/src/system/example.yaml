@@ -46,6 +46,7 @@ servers:
   # ready: {run: "exec kv ping"}               # with `exec`, a command runs in the image
   # health: {interval: 5s, timeout: 3s, start_period: 30s, start_interval: 1s, retries: 3}    # timing of that check
   # needs_operator: true                       # a fault may leave it out of service until an operator acts
+  # may_exit: "lost its session"               # it exits by design after this message, and is then restarted
   # restart_policy: on-failure                 # or always, on-failure:3; applies only while the cluster starts
   # post_start: ["kv warm-up", {run: "kv init", user: root}]    # run in the image after each start
   # extra_hosts: {seed: 172.20.0.11}           # added to /etc/hosts

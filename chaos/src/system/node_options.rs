@@ -36,6 +36,9 @@ pub struct NodeOptions {
     pub local_image: Option<LocalImage>,
     /// Whether a fault may leave the server unable to serve until an operator acts.
     pub needs_operator: bool,
+    /// The texts with which the server announces an exit by design, after which it is restarted.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub may_exit: Vec<String>,
 }
 
 impl NodeOptions {
@@ -59,6 +62,7 @@ impl NodeOptions {
             port,
             local_image,
             needs_operator,
+            may_exit,
         } = other;
         replace(&mut self.service, service);
         replace(&mut self.restart_policy, restart_policy);
@@ -72,6 +76,7 @@ impl NodeOptions {
         replace(&mut self.port, port);
         replace(&mut self.local_image, local_image);
         replace(&mut self.needs_operator, needs_operator);
+        replace(&mut self.may_exit, may_exit);
     }
 }
 

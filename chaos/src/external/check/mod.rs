@@ -73,7 +73,7 @@ pub fn judge_context(context: &Context) -> RunResult {
     let limits =
         Limit::all(context.plan).map(|limit| (limit, outage_scopes::evidence(context, limit, &[])));
     let limits = Vec::from_iter(limits);
-    let mut notes = Vec::new();
+    let mut notes = nodes_alive::notes(context);
     // Liveness is not checked in an interrupted run.
     if context.history.ending == HistoryEnding::Complete {
         let stranded = stranded_clients::find(context);

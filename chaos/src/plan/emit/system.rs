@@ -322,12 +322,14 @@ fn options_map(options: &NodeOptions) -> YamlMap {
         port,
         local_image,
         needs_operator,
+        may_exit,
     } = options;
     let mut map = YamlMap::default();
     map.put_some("service", service.as_deref().map(quoted));
     let policy = restart_policy.map(|policy| quoted(&policy.to_string()));
     map.put_some("restart_policy", policy);
     map.put_some("needs_operator", needs_operator.then(|| "true".to_owned()));
+    map.put_some("may_exit", nonempty_list(may_exit));
     if *health != HealthTiming::default() {
         map.put("health", health_map(health).flow());
     }

@@ -23,7 +23,7 @@ keys! {
         address: "address", extra_addresses: "extra_addresses", extra_hosts: "extra_hosts",
         domainname: "domainname", networks: "networks", publish: "publish", service: "service",
         restart_policy: "restart_policy", health: "health", post_start: "post_start",
-        port: "port", local_image: "local_image", needs_operator: "needs_operator",
+        port: "port", local_image: "local_image", needs_operator: "needs_operator", may_exit: "may_exit",
     }
 }
 

@@ -32,6 +32,8 @@ servers:
       create user root@'%';
       grant all on *.* to root@'%';
   start: "mariadbd --defaults-file={dir}/my.cnf"
+  # A server aborts if its state transfer fails, and relies on its service manager to restart it.
+  may_exit: "Will never receive state. Need to abort."
   # All servers are in one cluster.
   ready: {run: "paxosctl speak mariadb --ready {servers:3306}"}
 

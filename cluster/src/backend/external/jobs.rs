@@ -57,12 +57,8 @@ impl ExternalBackend {
         let node = action.nodes()?.first()?;
         let mut changes = Vec::new();
         let state = match action {
-            Action::Kill { .. } => self.send_signal(node, false).map(|()| State::Exiting {
-                kill_at: monotonic(),
-            }),
-            Action::Stop { .. } => self.send_signal(node, true).map(|()| State::Exiting {
-                kill_at: monotonic() + STOP_TIMEOUT,
-            }),
+            Action::Kill { .. } => self.begin_exit(node, false),
+            Action::Stop { .. } => self.begin_exit(node, true),
             Action::Start { .. } => Ok(State::AwaitingExit),
             Action::Upgrade { program, .. } => {
                 changes.extend(self.upgrade(node, program));
@@ -92,6 +88,22 @@ impl ExternalBackend {
             node: node.clone(),
             state,
             changes,
+        })
+    }
+
+    /// Signals a node. Returns the change instead if there is nothing to wait for.
+    fn begin_exit(&mut self, node: &str, is_graceful: bool) -> Result<State, NodeChange> {
+        if let Some(exited) = self.cancel_pending_restart(node) {
+            return Err(exited);
+        }
+        self.send_signal(node, is_graceful)?;
+        let grace = if is_graceful {
+            STOP_TIMEOUT
+        } else {
+            Duration::ZERO
+        };
+        Ok(State::Exiting {
+            kill_at: monotonic() + grace,
         })
     }
 

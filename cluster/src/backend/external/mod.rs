@@ -3,6 +3,7 @@
 
 mod actions;
 mod addresses;
+mod allowed_exits;
 mod assertions;
 mod client;
 mod client_access;
@@ -152,6 +153,7 @@ pub struct ExternalBackend {
     stalls: Option<Duration>,
     /// Readiness probes of restarted servers that are not ready yet, by server index.
     restarting: BTreeMap<usize, Prober>,
+    pending_restarts: BTreeMap<String, allowed_exits::PendingRestart>,
     /// One readiness probe per server, while waiting for the system to settle.
     settling: Option<Vec<Prober>>,
     settle_limit: Duration,
@@ -251,6 +253,9 @@ impl ExternalBackend {
                     self.inbox.push(fell);
                     break;
                 }
+                if self.restart_if_allowed(index, &ended) {
+                    break;
+                }
                 self.inbox.push(Observation::Died {
                     last_lines: ended.last_lines,
                     node: ended.node,
@@ -296,6 +301,7 @@ impl ExternalBackend {
             }
         }
         self.poll_stopping();
+        self.poll_pending_restarts();
         self.watches.set_time(self.now_us());
         self.poll_commands();
         let since = self.ready.unwrap_or_else(monotonic);

@@ -283,6 +283,7 @@ impl ExternalBackend {
             addresses: Default::default(),
             stalls: None,
             restarting: BTreeMap::new(),
+            pending_restarts: BTreeMap::new(),
             settling: None,
             operations: Default::default(),
             numbers: IdCounters::default(),

@@ -9,6 +9,8 @@ use crate::plan::raw::{KeyMap, RawEntry, RawOverrides};
 use crate::plan::yaml::{Content, YamlNode};
 use crate::system::{HealthTiming, Hook, LocalImage, NodeOptions, PublishedPort, RestartPolicy};
 
+const MIN_EXIT_MESSAGE: usize = 6;
+
 impl Lowering {
     pub(super) fn node_options(
         &mut self,
@@ -37,7 +39,22 @@ impl Lowering {
             port: raw.port.and_then(|entry| self.port(entry)),
             local_image: raw.local_image.and_then(|entry| self.local_image(entry)),
             needs_operator: self.is_set(raw.needs_operator),
+            may_exit: self.each_scalar(raw.may_exit, Lowering::exit_message),
         }
+    }
+
+    /// A short text, such as `true`, would excuse crashes by accident.
+    fn exit_message(&mut self, entry: RawEntry) -> Option<String> {
+        let text = self.text(entry)?.trim();
+        if text.len() < MIN_EXIT_MESSAGE || text.contains('\n') {
+            self.errors.error_with_help(
+                entry.value.span,
+                format!("`may_exit` needs at least {MIN_EXIT_MESSAGE} characters of one line"),
+                "quote the message that the server prints before it exits: may_exit: \"lost its session\"",
+            );
+            return None;
+        }
+        Some(text.to_owned())
     }
 
     /// `{names: [shop-kv], build: "docker compose build kv", fallback: registry}`
@@ -210,6 +227,7 @@ servers:
   health: {interval: 5s, timeout: 2s, start_period: 1m, start_interval: 500ms, retries: 4}
   post_start: ["kv init {ip}", {run: "kv warm", user: root, workdir: /w, env: {B: c}}]
   extra_hosts: {seed: 172.29.0.11, both: [10.0.0.1, "::1"]}
+  may_exit: ["evicted: s1, s2", lost its session]
   domainname: example.test
   networks: shop_back
   publish: ["7000"]
@@ -258,6 +276,7 @@ clients: {speaks: redis, user: ann, password: "p{w}", database: "2", env: {C: d}
     fn invalid_options_are_reported() {
         for (valid, invalid, message) in [
             ("on-failure:3", "sometimes", "unknown restart policy"),
+            ("lost its session", "true", "at least 6 characters"),
             ("17000:7000", "0:7000", "is not PORT or HOST_PORT:PORT"),
             ("8080:80", "80/udp", "is not PORT or HOST_PORT:PORT"),
             ("10.0.0.1", "gateway", "is not an IP address"),
