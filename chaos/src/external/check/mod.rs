@@ -87,6 +87,7 @@ pub fn judge_context(context: &Context) -> RunResult {
                 .and_then(|(_, evidence)| outages::unprobed_note(context, evidence)),
         );
         notes.extend(convergence::untested_writes_note(context));
+        doubts.extend(nodes_alive::doubts(context));
         doubts.extend(joins::doubt(context));
         notes.extend(joins::notes(context));
         notes.extend(stranded_clients::notes(context, &stranded));
