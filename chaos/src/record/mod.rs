@@ -15,6 +15,7 @@ mod unmatched_answer;
 
 pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
+pub(crate) use circumstances::TAKEOVER_TIME;
 pub use circumstances::{
     Circumstances, ClientOutage, CpuWait, CutWrite, NameOutage, NewAddress, PresumedLeader,
     ProbeDelay, Recreation, Removal, RoleLeader, ShutdownCrash, SidecarState, ThreadHold,

@@ -7,10 +7,10 @@ use rand::seq::IndexedRandom;
 use super::schedule::Schedule;
 use crate::explore::candidate::fault::{Action, Argument};
 use crate::explore::profile::Profile;
-use crate::external::check::joins::TAKEOVER_TIME;
 use crate::fault::kill::KILL;
 use crate::fault::pause::PAUSE;
 use crate::fault::step::STEP;
+use crate::record::TAKEOVER_TIME;
 use crate::system::{Group, Membership, OperatorAction, SafeTarget};
 
 /// The smallest group from which a server is removed.

@@ -7,19 +7,15 @@
 //! does not confirm it, because a server outside the cluster may forward requests. Most servers that forward have joined, though,
 //! so an answer permits a pass with a note, unless the new servers had to take over and did not.
 
-use std::time::Duration;
-
 use paxosctl_judge::workloads::Operation;
 use paxosctl_text::sanitize;
 
 use super::context::Context;
 use crate::check::Doubt;
 use crate::history::micros;
-use crate::record::NO_REPLICA;
+use crate::record::{NO_REPLICA, TAKEOVER_TIME};
 use crate::result::ReasonCode;
 
-/// The new servers must take over once the first server has been out for this long.
-pub(crate) const TAKEOVER_TIME: Duration = Duration::from_secs(2);
 const CHANGED_DIGEST: &str = "a `digest` that ends up different from an empty server's";
 
 /// The new servers whose addition is complete. Empty if the roll call has found a violation, which says more.

@@ -17,7 +17,7 @@ mod fault_impact;
 mod forbidden_events;
 mod growth;
 mod ignored_keys;
-pub(crate) mod joins;
+mod joins;
 mod lasting_errors;
 mod loss;
 mod omitted_faults;
