@@ -215,8 +215,43 @@ fn an_announced_exit_is_followed_by_a_restart() {
         let result = output.expect_code(i32::from(violated.is_some())).json();
         let checks = checks_with(&result, "violated");
         assert_eq!(checks.first().copied(), violated, "{result}");
-        let note = "s1 was restarted after 2 exits that `may_exit` allows";
+        let note = "s1 was restarted after 2 exits that `may_exit` describes";
         let is_noted = result["notes"].to_string().contains(note);
         assert_eq!(is_noted, violated.is_none(), "{result}");
     }
+}
+
+/// Simulates a register that exits by design whenever its launcher's condition holds, after that many seconds of service.
+fn run_with_exits(condition: &str, uptime: f32, faults: &str) -> Json {
+    let workdir = project("", 3, &format!("{faults}settle: 5s\n"));
+    let script = format!(
+        "#!/bin/sh\necho >> \"$1/starts\"\nstarts=$(wc -l < \"$1/starts\")\n\
+         if [ {condition} ]; then python3 -S \"$0.py\" & sleep {uptime}; echo lost its session; exit 1; fi\n\
+         exec python3 -S \"$0.py\"\n"
+    );
+    workdir.write_script("kv", &script);
+    let description = std::fs::read_to_string(workdir.path().join("kv.yaml")).expect("a file");
+    let keys = "start: './kv {dir}', may_exit: lost its session";
+    workdir.write_file("kv.yaml", &description.replace("start: ./kv", keys));
+    workdir.simulate("plan.yaml").json()
+}
+
+#[apply(slow!)]
+fn exits_by_design_must_end_with_the_faults() {
+    for (condition, faults, evidence) in [
+        ("$starts -gt 1", RESTART, "after the last fault"),
+        ("$starts = 1", "", "before any fault"),
+    ] {
+        let result = run_with_exits(condition, 1.5, faults);
+        assert_eq!(checks_with(&result, "violated"), ["settled"], "{result}");
+        assert!(result.to_string().contains(evidence), "{result}");
+    }
+}
+
+#[apply(slow!)]
+fn a_server_that_awaits_its_restart_can_be_paused() {
+    let faults = RESTART.replace(']', ", {at: 1200ms, pause: s1, for: 1s}]");
+    let result = run_with_exits("$starts = 2", 0.2, &faults);
+    assert_eq!(result["verdict"], "pass", "{result}");
+    assert_eq!(result["replicas"][0]["restarts"], 2, "{result}");
 }

@@ -1,8 +1,8 @@
 //! Checks that no process exits unexpectedly: only the plan takes nodes down (P4, P7).
 
-use paxosctl_text::{count, sanitize, timestamp};
+use paxosctl_text::{count, sanitize};
 
-use super::{CheckBase, Doubt, Findings};
+use super::{CheckBase, Findings};
 use crate::history::output_index::starts_stack_trace;
 use crate::result::{CheckResult, ReasonCode, Violation, ViolationKind};
 use crate::under_test::reports_fault;
@@ -94,38 +94,6 @@ pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
     findings.count_as(None, "process", "exited unexpectedly");
     let summary = count(processes as u64, "process").replace("processs", "processes");
     findings.finish(processes as u64, summary)
-}
-
-/// Blocks a pass for each server that was not seen to come back from its last exit by design.
-pub(crate) fn doubts(base: &CheckBase) -> Vec<Doubt> {
-    let exits = base.circumstances.allowed_exits_us.iter();
-    let doubts = exits.filter_map(|(server, times_us)| {
-        let last_us = *times_us.last()?;
-        let mut later = base.record.readiness_since(server, last_us);
-        (!later.any(|report| report.is_ready)).then(|| {
-            let text = format!(
-                "{} exited at {}, and was not ready again by the end of the run",
-                sanitize(server),
-                timestamp(last_us)
-            );
-            Doubt::blocking(ReasonCode::EndedEarly, "settled", text)
-        })
-    });
-    doubts.collect()
-}
-
-/// The notes on the servers that exited by design.
-pub(crate) fn notes(base: &CheckBase) -> Vec<String> {
-    let exits = base.circumstances.allowed_exits_us.iter();
-    let notes = exits.filter_map(|(server, times_us)| {
-        Some(format!(
-            "{} was restarted after {} that `may_exit` allows, first at {}",
-            sanitize(server),
-            count(times_us.len() as u64, "exit"),
-            timestamp(*times_us.first()?)
-        ))
-    });
-    notes.collect()
 }
 
 impl CheckBase<'_> {

@@ -49,9 +49,8 @@ pub struct Circumstances {
     pub client_outages: Vec<ClientOutage>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub shutdown_crashes: Vec<ShutdownCrash>,
-    /// For each server, the times of the exits that `may_exit` allows.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub allowed_exits_us: BTreeMap<String, Vec<u64>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub allowed_exits: Vec<AllowedExit>,
     /// The servers whose readiness probe did not pass after healing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unready: Vec<String>,
@@ -163,6 +162,14 @@ pub struct ShutdownCrash {
     pub node: String,
     pub status: String,
     pub last_lines: Vec<String>,
+}
+
+/// A process exited as `may_exit` describes, and was restarted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AllowedExit {
+    pub at_us: u64,
+    pub node: String,
+    pub status: String,
 }
 
 /// The probe of a role or shard named another leader, or none.

@@ -17,8 +17,9 @@ pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
 pub(crate) use circumstances::TAKEOVER_TIME;
 pub use circumstances::{
-    Circumstances, ClientOutage, CpuWait, CutWrite, NameOutage, NewAddress, PresumedLeader,
-    ProbeDelay, Recreation, Removal, RoleLeader, ShutdownCrash, SidecarState, ThreadHold,
+    AllowedExit, Circumstances, ClientOutage, CpuWait, CutWrite, NameOutage, NewAddress,
+    PresumedLeader, ProbeDelay, Recreation, Removal, RoleLeader, ShutdownCrash, SidecarState,
+    ThreadHold,
 };
 pub use clock_gaps::ClockGaps;
 pub(crate) use digests::NO_REPLICA;

@@ -283,13 +283,25 @@ impl Run<'_> {
         }
         self.settle(limit)?;
         self.abandon_reconfigs();
+        self.watch_exits(limit)?;
         // Replicas get the whole limit for the probe's last write.
         limit.from = limit.from.max(self.await_probe()?);
         let undrained = self.compare_undrained_digests(limit)?;
         self.final_reads(limit)?;
         self.digests = self.compare_final_digests(limit, undrained)?;
         self.final_polls(limit)?;
-        self.roll_call(limit)
+        self.roll_call(limit)?;
+        self.watch_exits(limit)
+    }
+
+    /// Waits until the servers that exited by design stay up. A system that is not ready violates `settled` already.
+    fn watch_exits(&mut self, limit: TimeLimit) -> Result<(), RunAbort> {
+        while self.tracker.level().is_some()
+            && (self.backend).watches_exits(limit.length, self.deadline(limit))
+        {
+            self.wait(self.backend.now() + TICK)?;
+        }
+        Ok(())
     }
 
     /// Waits until all pending requests have completed.

@@ -106,6 +106,15 @@ impl ExitStatus {
             .or_else(|| shows_panic(self, output, MAX_LAST_LINES).then_some(Crash::Unclear))
     }
 
+    /// Whether one of these messages explains the exit: the process printed it, and no uncaught error or fault followed.
+    pub fn is_announced(&self, output: &[String], messages: &[String]) -> bool {
+        let has_message = |line: &String| messages.iter().any(|text| line.contains(text));
+        output.iter().rposition(has_message).is_some_and(|line| {
+            self.crash(output) != Some(Crash::Fault)
+                && (self.is_success() || !shows_panic(self, &output[line + 1..], 1))
+        })
+    }
+
     pub fn is_success(&self) -> bool {
         matches!(self, ExitStatus::Code(0) | ExitStatus::DaemonGone)
     }
@@ -123,6 +132,24 @@ impl ExitStatus {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_message_explains_an_exit_unless_an_uncaught_error_follows() {
+        let trace = "Traceback (most recent call last):\n  File \"kv.py\", line 9, in <module>";
+        for (code, output, expected) in [
+            (1, "evicted\nbye".to_owned(), true),
+            (1, "bye".to_owned(), false),
+            (139, "evicted".to_owned(), false),
+            (1, format!("{trace}\nError: evicted"), true),
+            (1, format!("evicted\n{trace}\nKeyError: 3"), false),
+            (2, "panic: evicted\ngoroutine 1".to_owned(), true),
+            (2, "evicted\npanic: index\ngoroutine 1".to_owned(), false),
+        ] {
+            let output = Vec::from_iter(output.lines().map(str::to_owned));
+            let is_announced = ExitStatus::Code(code).is_announced(&output, &["evicted".into()]);
+            assert_eq!(is_announced, expected, "{output:?}");
+        }
+    }
 
     #[test]
     fn only_signals_of_errors_and_uncaught_panics_are_crashes() {

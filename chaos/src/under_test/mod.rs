@@ -228,6 +228,11 @@ pub trait Backend {
         false
     }
 
+    /// Whether the run must go on to see a server stay up after its exits by design. The system had until `deadline` to settle.
+    fn watches_exits(&self, _settle: Duration, _deadline: Duration) -> bool {
+        false
+    }
+
     /// Access to background commands and membership changes, if the backend runs a description's commands.
     fn operator(&mut self) -> Option<&mut dyn OperatorBackend> {
         None

@@ -80,6 +80,7 @@ pub(super) fn check(context: &Context, stranded: &[Stranded]) -> CheckResult {
     }
     check_rejoins(context, limit_us, &mut findings);
     findings.count_as(None, "cluster", &predicate);
+    super::allowed_exits::check(context, healed_us, &mut findings);
     check_roll_call(context, stopped_us, &mut findings);
     stranded_clients::check(context, stranded, &mut findings);
     let mut down = 0;

@@ -1,6 +1,7 @@
 //! Checks the run of an external system from its history alone. One property per file.
 
 mod agreement;
+mod allowed_exits;
 mod assertions;
 mod broadcast_cost;
 pub(crate) mod claimed;
@@ -73,7 +74,7 @@ pub fn judge_context(context: &Context) -> RunResult {
     let limits =
         Limit::all(context.plan).map(|limit| (limit, outage_scopes::evidence(context, limit, &[])));
     let limits = Vec::from_iter(limits);
-    let mut notes = nodes_alive::notes(context);
+    let mut notes = allowed_exits::notes(context);
     // Liveness is not checked in an interrupted run.
     if context.history.ending == HistoryEnding::Complete {
         let stranded = stranded_clients::find(context);
@@ -87,7 +88,6 @@ pub fn judge_context(context: &Context) -> RunResult {
                 .and_then(|(_, evidence)| outages::unprobed_note(context, evidence)),
         );
         notes.extend(convergence::untested_writes_note(context));
-        doubts.extend(nodes_alive::doubts(context));
         doubts.extend(joins::doubt(context));
         notes.extend(joins::notes(context));
         notes.extend(stranded_clients::notes(context, &stranded));

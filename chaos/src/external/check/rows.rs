@@ -40,6 +40,8 @@ pub(super) fn servers(context: &Context) -> Vec<ReplicaRow> {
         let started = history.actions.iter().flat_map(|line| &line.changes);
         let started = started
             .filter(|change| matches!(change, NodeChange::Started { node, .. } if node == name));
+        let exits = history.circumstances.allowed_exits.iter();
+        let started = started.count() + exits.filter(|exit| exit.node == *name).count();
         let first_starts = usize::from(newcomers.contains(name));
         let state = match context.connectivity.lifetimes.at_end(name) {
             _ if context.connectivity.has_never_joined(name) => "not joined",
@@ -55,7 +57,7 @@ pub(super) fn servers(context: &Context) -> Vec<ReplicaRow> {
         ReplicaRow {
             server: name.clone(),
             state: state.to_owned(),
-            restarts: started.count().saturating_sub(first_starts) as u64,
+            restarts: started.saturating_sub(first_starts) as u64,
             led_us: has_leaders.then(|| led.sum()),
             answered: known.map(|index| responses[index]),
             ..ReplicaRow::default()

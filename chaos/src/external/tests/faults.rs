@@ -476,19 +476,3 @@ fn a_system_that_answers_no_final_read_does_not_pass() {
         assert_eq!(result.verdict, verdict, "{:?}", result.reasons);
     }
 }
-
-#[test]
-fn a_pass_needs_a_server_to_be_ready_after_its_exit_by_design() {
-    for (ready_us, verdict) in [(600_000, Verdict::Pass), (400_000, Verdict::Inconclusive)] {
-        let mut run = append_run(0..0);
-        run.circumstances.allowed_exits_us = [("s2".to_owned(), vec![300_000, 500_000])].into();
-        run.lines
-            .push(Line::Readiness(crate::under_test::Readiness {
-                at_us: ready_us,
-                server: "s2".to_owned(),
-                is_ready: true,
-            }));
-        let result = run.check();
-        assert_eq!(result.verdict, verdict, "{:?}", result.reasons);
-    }
-}

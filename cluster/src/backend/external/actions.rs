@@ -124,6 +124,9 @@ impl ExternalBackend {
         if split_name(name).1.is_some() {
             return NodeChange::noop(name, "only a whole server can be paused");
         }
+        if let Some(change) = self.hold_pending_restarts(name, paused) {
+            return change;
+        }
         let node = name.to_owned();
         let (is_up, sandbox) = match self.server(name) {
             Some(server) => (server.is_up(None), &mut server.sandbox),

@@ -3,63 +3,158 @@
 //! The service manager is part of the system under test. The run therefore goes on counting the server as running, and the outage
 //! counts against the plan's limits.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use nix::sys::signal::Signal;
-use paxosctl_engine::under_test::{Action, Crash, NodeChange};
+use paxosctl_engine::name::server_of;
+use paxosctl_engine::record::AllowedExit;
+use paxosctl_engine::under_test::{Action, Backend, NodeChange};
 
 use super::ExternalBackend;
 use super::jobs::Job;
 use super::server::UnexpectedExit;
 use crate::program::clock::monotonic;
 
-/// The restart of a server after an exit that `may_exit` allows.
+/// The least time between two starts of a server that keeps exiting, as in runit.
+const MIN_START_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The servers that have exited by design.
+#[derive(Debug, Default)]
+pub(super) struct AllowedExits {
+    /// By the name of the process that exited.
+    pending: BTreeMap<String, PendingRestart>,
+    /// By server index.
+    records: BTreeMap<usize, ExitRecord>,
+}
+
 #[derive(Debug)]
-pub(super) struct PendingRestart {
+struct PendingRestart {
     job: Job,
     status: String,
+    /// On the monotonic clock.
+    due: Duration,
+    /// Whether a `pause` fault holds the restart back, since no process was left to stop.
+    is_held: bool,
+}
+
+#[derive(Debug, Default)]
+struct ExitRecord {
+    /// The run's time of the last exit.
+    last: Duration,
+    /// The longest time from a restart to an exit.
+    longest_uptime: Duration,
 }
 
 impl ExternalBackend {
-    /// Begins the server's restart if it has announced this exit, and returns whether it has. The exits of a server that leaves or
-    /// joins belong to that membership change.
+    /// Begins the restart of a process if it has announced this exit, and returns whether it has. The exits of a server that
+    /// leaves or joins belong to that membership change.
     pub(super) fn restart_if_allowed(&mut self, index: usize, exit: &UnexpectedExit) -> bool {
+        let (now, at_us) = (self.now(), self.now_us());
         let server = &mut self.servers[index];
-        let is_printed = |text: &String| exit.last_lines.iter().any(|line| line.contains(text));
-        if !server.spec.options.may_exit.iter().any(is_printed)
-            || exit.status.crash(&exit.last_lines) == Some(Crash::Fault)
+        let messages = &server.spec.options.may_exit;
+        if !exit.status.is_announced(&exit.last_lines, messages)
             || self.ready.is_none()
             || self.map.absent.contains(&server.name)
             || server.sandbox.is_stopping()
         {
             return false;
         }
-        server.signal(None, Signal::SIGKILL);
-        server.sandbox.stop_by(monotonic());
-        let (name, at_us) = (server.name.clone(), self.now_us());
-        let exits = &mut self.circumstances.allowed_exits_us;
-        exits.entry(name.clone()).or_default().push(at_us);
-        let nodes = vec![name.clone()];
+        if exit.node == server.name {
+            server.signal(None, Signal::SIGKILL);
+            server.sandbox.stop_by(monotonic());
+        }
+        let record = self.allowed_exits.records.entry(index).or_default();
+        record.last = now;
+        if server.restarts > 0 {
+            let uptime = monotonic().saturating_sub(server.started_at);
+            record.longest_uptime = record.longest_uptime.max(uptime);
+        }
+        let due = server.started_at + MIN_START_INTERVAL;
+        let (node, status) = (exit.node.clone(), exit.status.to_string());
+        self.circumstances.allowed_exits.push(AllowedExit {
+            at_us,
+            node: node.clone(),
+            status: status.clone(),
+        });
+        let nodes = vec![node.clone()];
         if let Some(job) = self.begin_job(&Action::Start { nodes }) {
-            let status = exit.status.to_string();
-            self.pending_restarts
-                .insert(name, PendingRestart { job, status });
+            let restart = PendingRestart {
+                job,
+                status,
+                due,
+                is_held: false,
+            };
+            self.allowed_exits.pending.insert(node, restart);
         }
         true
     }
 
     pub(super) fn poll_pending_restarts(&mut self) {
-        for (name, PendingRestart { job, status }) in std::mem::take(&mut self.pending_restarts) {
-            if let Err(job) = self.advance_job(job) {
-                self.pending_restarts
-                    .insert(name, PendingRestart { job, status });
+        for (node, mut restart) in std::mem::take(&mut self.allowed_exits.pending) {
+            let server = self.server(server_of(&node));
+            let is_paused = restart.is_held || server.is_some_and(|it| it.sandbox.is_paused());
+            if !is_paused && monotonic() >= restart.due {
+                let Err(job) = self.advance_job(restart.job) else {
+                    continue;
+                };
+                restart.job = job;
             }
+            self.allowed_exits.pending.insert(node, restart);
         }
     }
 
-    /// Leaves a server down that is between its exit and its restart, for a fault that would otherwise find nothing to stop.
-    pub(super) fn cancel_pending_restart(&mut self, node: &str) -> Option<NodeChange> {
-        let PendingRestart { job, status } = self.pending_restarts.remove(node)?;
-        self.cancel_job(job);
+    /// Leaves the restart of a server or process to a fault that stops or starts it. Returns its exit, if one was pending.
+    pub(super) fn cancel_pending_restarts(&mut self, node: &str) -> Option<NodeChange> {
+        let is_meant = |name: &String, _: &mut _| name == node || server_of(name) == node;
+        let cancelled = Vec::from_iter(self.allowed_exits.pending.extract_if(.., is_meant));
+        let mut exited = None;
+        for (_, PendingRestart { job, status, .. }) in cancelled {
+            self.cancel_job(job);
+            let node = node.to_owned();
+            exited = Some(NodeChange::Exited { node, status });
+        }
+        exited
+    }
+
+    /// Pauses or resumes a server that is between its exit and its restart. `None` if that changes nothing.
+    pub(super) fn hold_pending_restarts(
+        &mut self,
+        node: &str,
+        is_held: bool,
+    ) -> Option<NodeChange> {
+        if self.server(node)?.is_up(None) {
+            return None;
+        }
+        let pending = self.allowed_exits.pending.iter_mut();
+        let mut has_changed = false;
+        for (_, restart) in pending.filter(|(name, _)| server_of(name) == node) {
+            has_changed |= std::mem::replace(&mut restart.is_held, is_held) != is_held;
+        }
         let node = node.to_owned();
-        Some(NodeChange::Exited { node, status })
+        has_changed.then_some(if is_held {
+            NodeChange::Paused { node }
+        } else {
+            NodeChange::Resumed { node }
+        })
+    }
+
+    /// Whether a server that has exited by design is still to be watched: until it is ready, and until it has run twice as long as
+    /// it did before its exits. The watch ends `settle` after the last exit, and with any exit after the deadline.
+    pub(super) fn is_watching_exits(&self, settle: Duration, deadline: Duration) -> bool {
+        let (now, exits) = (self.now(), &self.allowed_exits);
+        let is_watched = |(index, record): (&usize, &ExitRecord)| {
+            let name = &self.servers[*index].name;
+            let is_away = self.restarting.contains_key(index)
+                || exits.pending.keys().any(|node| server_of(node) == name);
+            let watch = if is_away {
+                settle
+            } else {
+                settle.min(record.longest_uptime * 2)
+            };
+            now < record.last + watch && !self.map.absent.contains(name)
+        };
+        exits.records.values().all(|record| record.last <= deadline)
+            && exits.records.iter().any(is_watched)
     }
 }

@@ -56,6 +56,9 @@ impl ExternalBackend {
     pub(super) fn begin_job(&mut self, action: &Action) -> Option<Job> {
         let node = action.nodes()?.first()?;
         let mut changes = Vec::new();
+        if matches!(action, Action::Start { .. } | Action::Upgrade { .. }) {
+            self.cancel_pending_restarts(node);
+        }
         let state = match action {
             Action::Kill { .. } => self.begin_exit(node, false),
             Action::Stop { .. } => self.begin_exit(node, true),
@@ -93,10 +96,9 @@ impl ExternalBackend {
 
     /// Signals a node. Returns the change instead if there is nothing to wait for.
     fn begin_exit(&mut self, node: &str, is_graceful: bool) -> Result<State, NodeChange> {
-        if let Some(exited) = self.cancel_pending_restart(node) {
-            return Err(exited);
-        }
-        self.send_signal(node, is_graceful)?;
+        let exited = self.cancel_pending_restarts(node);
+        self.send_signal(node, is_graceful)
+            .map_err(|change| exited.unwrap_or(change))?;
         let grace = if is_graceful {
             STOP_TIMEOUT
         } else {

@@ -153,7 +153,7 @@ pub struct ExternalBackend {
     stalls: Option<Duration>,
     /// Readiness probes of restarted servers that are not ready yet, by server index.
     restarting: BTreeMap<usize, Prober>,
-    pending_restarts: BTreeMap<String, allowed_exits::PendingRestart>,
+    allowed_exits: allowed_exits::AllowedExits,
     /// One readiness probe per server, while waiting for the system to settle.
     settling: Option<Vec<Prober>>,
     settle_limit: Duration,
@@ -254,7 +254,7 @@ impl ExternalBackend {
                     break;
                 }
                 if self.restart_if_allowed(index, &ended) {
-                    break;
+                    continue;
                 }
                 self.inbox.push(Observation::Died {
                     last_lines: ended.last_lines,

@@ -283,7 +283,7 @@ impl ExternalBackend {
             addresses: Default::default(),
             stalls: None,
             restarting: BTreeMap::new(),
-            pending_restarts: BTreeMap::new(),
+            allowed_exits: Default::default(),
             settling: None,
             operations: Default::default(),
             numbers: IdCounters::default(),

@@ -88,6 +88,10 @@ impl Backend for ExternalBackend {
         self.last_roll_call(is_late)
     }
 
+    fn watches_exits(&self, settle: Duration, deadline: Duration) -> bool {
+        self.is_watching_exits(settle, deadline)
+    }
+
     fn failure(&self) -> Option<BackendError> {
         self.refusals.refusal.clone().map(BackendError)
     }

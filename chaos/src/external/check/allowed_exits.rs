@@ -1,0 +1,81 @@
+//! The part of `settled` that judges exits by design: each is a reaction to a fault, and the server comes back from it.
+
+use std::collections::BTreeMap;
+
+use paxosctl_text::{count, sanitize, time, timestamp};
+
+use super::context::Context;
+use crate::check::Findings;
+use crate::history::{Phase, micros};
+use crate::name::server_of;
+use crate::record::AllowedExit;
+
+fn by_server<'a>(context: &'a Context) -> BTreeMap<&'a str, Vec<&'a AllowedExit>> {
+    let mut exits = BTreeMap::<_, Vec<_>>::new();
+    for exit in &context.circumstances.allowed_exits {
+        exits.entry(server_of(&exit.node)).or_default().push(exit);
+    }
+    exits
+}
+
+/// `healed_us` is the end of the last heal.
+pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) {
+    let history = context.history;
+    let limit_us = micros(context.plan.settle);
+    let faults_us = history.fault_intervals_us();
+    // The end of the last fault that began before an exit.
+    let cause_us = |exit: &AllowedExit| {
+        let begun = faults_us.iter().filter(|fault| fault.0 <= exit.at_us);
+        begun.map(|fault| fault.1.min(healed_us)).max()
+    };
+    let is_late = |exit: &&&AllowedExit| {
+        cause_us(exit).is_none_or(|cause_us| exit.at_us > cause_us + limit_us)
+    };
+    for (server, exits) in by_server(context) {
+        let last_us = exits.last().map_or(0, |exit| exit.at_us);
+        let mut readiness = history.readiness_since(server, last_us);
+        let is_back = readiness.any(|report| report.is_ready)
+            || context.connectivity.is_absent(server, history.end_us);
+        let (exit, from_us, to_us, problem) = match exits.iter().rfind(is_late) {
+            Some(exit) => {
+                let from_us = cause_us(exit);
+                let when = from_us.map_or("before any fault".to_owned(), |from_us| {
+                    format!("{} after the last fault", time(exit.at_us - from_us))
+                });
+                let problem = format!(
+                    "{when}; `may_exit` allows that only within {} of a fault",
+                    time(limit_us)
+                );
+                (exit, from_us.unwrap_or(0), exit.at_us, problem)
+            }
+            // A system that never settled is accused already.
+            None if is_back || history.phase(Phase::Converged).is_none() => continue,
+            None => {
+                let problem = format!("and was not ready again within {}", time(limit_us));
+                (&exits[exits.len() - 1], last_us, history.end_us, problem)
+            }
+        };
+        if !findings.excuse_delay((from_us, to_us), limit_us) {
+            let message = format!(
+                "{} exited at {} ({}), {problem}",
+                sanitize(&exit.node),
+                timestamp(exit.at_us),
+                sanitize(&exit.status)
+            );
+            findings.violate_by(server, to_us, message);
+        }
+    }
+}
+
+pub(super) fn notes(context: &Context) -> Vec<String> {
+    let notes = by_server(context).into_iter().map(|(server, exits)| {
+        format!(
+            "{} was restarted after {} that `may_exit` describes, first at {} ({})",
+            sanitize(server),
+            count(exits.len() as u64, "exit"),
+            timestamp(exits[0].at_us),
+            sanitize(&exits[0].status)
+        )
+    });
+    notes.collect()
+}
