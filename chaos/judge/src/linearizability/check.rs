@@ -270,7 +270,28 @@ fn check_key<M: Model>(
         .iter()
         .map(|&index| &history.operations[index as usize])
         .collect();
-    let (mut model, ops) = M::new(&operations, &history.initial);
+    check_operations::<M>(history, &operations, steps, budget)
+}
+
+/// Whether a short search linearizes these operations on one register, key or counter.
+pub(super) fn is_linearizable(history: &History, operations: &[&Operation]) -> bool {
+    let check = match history.model {
+        ModelKind::KeyValue => check_operations::<KeyValue>,
+        ModelKind::Counter => check_operations::<Counter>,
+        _ => check_operations::<Register>,
+    };
+    let result = check(history, operations, FIRST_ROUND_STEPS, &Budget::default());
+    matches!(result, SearchResult::Linearizable { .. })
+}
+
+/// Operations in the result are indexes into `operations`.
+fn check_operations<M: Model>(
+    history: &History,
+    operations: &[&Operation],
+    steps: u64,
+    budget: &Budget,
+) -> SearchResult {
+    let (mut model, ops) = M::new(operations, &history.initial);
     let mut op_indexes = Vec::new();
     let mut entries = Vec::new();
     for (index, (operation, op)) in (0..).zip(operations.iter().zip(ops)) {

@@ -5,6 +5,7 @@ use paxosctl_text::count;
 use serde::Serialize;
 
 use super::history::{Call, History, Lock, ModelKind, Operation};
+use super::readings::Readings;
 use super::violation_window::{KeyHistory, ViolationWindow};
 use crate::clip::elide_middle;
 use crate::format::value::Value;
@@ -362,6 +363,33 @@ pub(super) fn diagnose(
     if let ConcreteState::Lock { holders, token, .. } = state {
         return diagnose_lock(key, stuck, holders.last(), *token, &describe);
     }
+    let readings = Readings::new(key, stuck);
+    let others = [
+        readings
+            .repeated
+            .map(|write| format!("{} took effect twice", describe(write))),
+        readings
+            .failed
+            .map(|write| format!("the failed {} took effect", describe(write))),
+    ];
+    let others = Vec::from_iter(others.into_iter().flatten()).join(", or if ");
+    let others = (!others.is_empty()).then(|| format!("It would be legal if {others}."));
+    let diagnosis = diagnose_state(key, stuck, fitted, state, others.is_some(), &describe);
+    diagnosis
+        .into_iter()
+        .chain(others)
+        .reduce(|one, next| one + " " + &next)
+}
+
+/// Says when the state that `stuck` needs last held, or why it never did.
+fn diagnose_state(
+    key: &KeyHistory,
+    stuck: &Operation,
+    fitted: &LastLegalSpan,
+    state: &ConcreteState,
+    has_other_readings: bool,
+    describe: &dyn Fn(&Operation) -> String,
+) -> Option<String> {
     if let Some(Span { from, until, state }) = &fitted.last {
         let changed = key.at(until + 1)?;
         let changed = format!("operation {}, {}, changed it", until + 1, describe(changed));
@@ -380,8 +408,15 @@ pub(super) fn diagnose(
         let written = writer.returned.unwrap_or(writer.called);
         let stale =
             newer_write(key, stuck, *until, written).map_or_else(String::new, |newer_write| {
-                let newer_write = describe(newer_write);
-                format!("This is a stale read: {newer_write} was acknowledged before it began. ")
+                let reading = if has_other_readings {
+                    "The read is stale, or a write is lost"
+                } else {
+                    "This is a stale read"
+                };
+                format!(
+                    "{reading}: {} was acknowledged before it began. ",
+                    describe(newer_write)
+                )
             });
         return Some(format!(
             "{stale}The state was last {state} after operation {from}, {}; {changed}.",

@@ -17,6 +17,7 @@ pub(crate) mod import;
 mod longest_prefix;
 mod model;
 mod monotonic_counter;
+mod readings;
 mod recorder;
 mod search;
 mod subset_sums;

@@ -455,7 +455,8 @@ fn a_read_of_an_older_value_is_called_stale() {
         result.violations[0].reason.clone().unwrap_or_default()
     };
     let writes = [("write", "1", "1"), ("write", "2", "2")];
-    let stale = sequential(&[writes[0], writes[1], ("read", "nil", "1")]);
+    let reads = ["1", "2"].map(|value| ("read", "nil", value));
+    let stale = sequential(&[writes[0], writes[1], reads[0], reads[1]]);
     assert_eq!(
         reason(&stale),
         "This is a stale read: write 2 by process 1 was acknowledged before it began. The state was last 1 \
@@ -567,4 +568,36 @@ fn the_earliest_violations_of_many_keys_are_reported() {
         Vec::from_iter(found.violations.iter().map(|it| it.stuck.called_line)),
         [15, 13, 11]
     );
+}
+
+#[test]
+fn a_repeated_or_failed_write_is_named_if_it_explains_the_history() {
+    let reason = |text: &str| {
+        check(text, Register).violations[0]
+            .reason
+            .clone()
+            .unwrap_or_default()
+    };
+    let [write, read] =
+        ["write", "read"].map(|f| move |value| (f, if f == "read" { "nil" } else { value }, value));
+    // The second violation comes after a new write, and does not count against the reading of the first.
+    let twice = [
+        write("1"),
+        write("2"),
+        read("1"),
+        read("1"),
+        write("3"),
+        read("2"),
+    ];
+    let text = reason(&sequential(&twice));
+    assert!(
+        text.starts_with("The read is stale, or a write is lost: write 2"),
+        "{text}"
+    );
+    assert!(
+        text.ends_with("It would be legal if write 1 by process 1 took effect twice."),
+        "{text}"
+    );
+    let failed = "0 :invoke :write 1\n0 :fail :write 1\n1 :invoke :read nil\n1 :ok :read 1\n";
+    assert!(reason(failed).ends_with("if the failed write 1 by process 0 took effect."));
 }
