@@ -211,10 +211,11 @@ fn an_announced_exit_is_followed_by_a_restart() {
         let description = std::fs::read_to_string(workdir.path().join("kv.yaml")).expect("a file");
         let keys = "start: './kv {dir}', may_exit: lost its session";
         workdir.write_file("kv.yaml", &description.replace("start: ./kv", keys));
-        let output = workdir.simulate("plan.yaml");
-        let result = output.expect_code(i32::from(violated.is_some())).json();
+        let result = workdir.simulate("plan.yaml").json();
         let checks = checks_with(&result, "violated");
         assert_eq!(checks.first().copied(), violated, "{result}");
+        let has_settled = checks_with(&result, "holds").contains(&"settled");
+        assert_eq!(has_settled, violated.is_none(), "{result}");
         let note = "s1 was restarted after 2 exits that `may_exit` describes";
         let is_noted = result["notes"].to_string().contains(note);
         assert_eq!(is_noted, violated.is_none(), "{result}");

@@ -25,6 +25,8 @@ const TRACE_US: i64 = 10_000;
 #[derive(Debug, Serialize, Deserialize)]
 pub struct FunctionCall {
     definition: SourceLocation,
+    /// As a plan gives it.
+    name: String,
     is_own: bool,
     at_us: u64,
 }
@@ -40,6 +42,7 @@ impl FunctionCall {
         hits.filter(|(function, _)| function.origin != CodeOrigin::Standard)
             .map(|(function, at_us)| FunctionCall {
                 definition: function.definition.clone(),
+                name: function.name_in_plans().clone(),
                 is_own: function.origin == CodeOrigin::Own,
                 at_us,
             })
@@ -88,10 +91,10 @@ impl SavedRun<'_> {
             })
         });
         let calls = self.calls.iter().map(|call| Occurrence {
-            key: fnv1a(call.definition.function.bytes()),
+            key: fnv1a(call.name.bytes()),
             source: EventSource::Function,
             text: call.definition.describe(),
-            pattern: call.is_own.then(|| call.definition.function.clone()),
+            pattern: call.is_own.then(|| call.name.clone()),
             at_us: call.at_us,
             server: None,
             interest: if call.is_own { 3.0 } else { -3.0 },

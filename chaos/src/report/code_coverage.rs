@@ -14,6 +14,7 @@ use super::text::{grouped, sanitize};
 use crate::result::{
     CodeCoverage, CodeOrigin, CodeSummary, FunctionCoverage, Reached, RunResult, UnitCoverage,
 };
+use crate::system::Release;
 
 /// The packages of a short table.
 pub(super) const FEW_UNITS: usize = 12;
@@ -138,7 +139,7 @@ impl CodeCoverage {
     /// `None` if no function is known.
     pub fn summary(&self) -> Option<CodeSummary> {
         let (mut units, mut never) = (Vec::new(), Vec::new());
-        for ((origin, name), functions) in self.by_unit() {
+        for ((origin, name), functions) in self.by_unit(Release::Current) {
             let count =
                 |reached| functions.iter().filter(|it| it.reached == reached).count() as u64;
             let unit = UnitCoverage {
@@ -195,38 +196,32 @@ impl CodeCoverage {
         style: TerminalStyle,
     ) -> String {
         let mut out = TerminalWriter::new(style);
-        let mut units = self.by_unit();
-        units.retain(|_, functions| {
-            functions.retain(|it| wanted(it));
-            !functions.is_empty()
-        });
-        for ((origin, name), functions) in &units {
-            out.title(&sanitize(&format!(
-                "{name}{}",
-                if *origin == CodeOrigin::Own {
+        let mut is_empty = true;
+        for (release, remark) in [
+            (Release::Current, ""),
+            (Release::Previous, " (previous release)"),
+        ] {
+            for ((origin, name), mut functions) in self.by_unit(release) {
+                functions.retain(|function| wanted(function));
+                if functions.is_empty() {
+                    continue;
+                }
+                is_empty = false;
+                let origin = if origin == CodeOrigin::Own {
                     ""
                 } else {
                     " (dependency)"
+                };
+                out.title(&sanitize(&format!("{name}{origin}{remark}")));
+                for function in functions {
+                    let (label, position) =
+                        (function.reached.label(), function.definition.position());
+                    let name = short_name(function.name_in_plans());
+                    out.line(sanitize(&format!("  {label:<16}  {name}  {position}")).trim_end());
                 }
-            )));
-            for FunctionCoverage {
-                definition,
-                reached,
-                ..
-            } in functions
-            {
-                out.line(
-                    sanitize(&format!(
-                        "  {:<16}  {}  {}",
-                        reached.label(),
-                        short_name(&definition.function),
-                        definition.position()
-                    ))
-                    .trim_end(),
-                );
             }
         }
-        if units.is_empty() {
+        if is_empty {
             out.line("no function matches; compilers drop unused functions, and inlined ones need debug information");
         }
         self.with_notes(out)
@@ -247,7 +242,7 @@ impl CodeCoverage {
             reached,
             ..
         } in self
-            .by_unit()
+            .by_unit(Release::Current)
             .into_values()
             .flatten()
             .filter(|it| it.reached != Reached::NotObservable)

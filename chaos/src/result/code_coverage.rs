@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{RunResult, SourceLocation};
+use crate::system::Release;
 
 const VERSION: u32 = 1;
 
@@ -21,6 +22,9 @@ pub struct CodeCoverage {
 pub struct ProgramCoverage {
     pub path: String,
     pub checksum: u32,
+    /// Whether it is the previous release, which only the list of functions shows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_previous: bool,
     pub functions: Vec<FunctionCoverage>,
 }
 
@@ -32,6 +36,15 @@ pub struct FunctionCoverage {
     pub unit: String,
     pub origin: CodeOrigin,
     pub reached: Reached,
+    /// The form by which a plan names the function, if others have its name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selector: Option<String>,
+}
+
+impl FunctionCoverage {
+    pub(crate) fn name_in_plans(&self) -> &String {
+        self.selector.as_ref().unwrap_or(&self.definition.function)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -173,10 +186,14 @@ impl CodeCoverage {
         }
     }
 
-    /// The functions by origin and unit. One without a unit is listed under its executable.
-    pub(crate) fn by_unit(&self) -> BTreeMap<(CodeOrigin, &str), Vec<&FunctionCoverage>> {
+    /// The functions of one release by origin and unit. One without a unit is listed under its executable.
+    pub(crate) fn by_unit(
+        &self,
+        release: Release,
+    ) -> BTreeMap<(CodeOrigin, &str), Vec<&FunctionCoverage>> {
         let mut units = BTreeMap::<_, Vec<_>>::new();
-        for program in &self.programs {
+        let programs = self.programs.iter();
+        for program in programs.filter(|program| program.is_previous != release.is_current()) {
             for function in program
                 .functions
                 .iter()

@@ -42,6 +42,8 @@ pub struct Failpoint {
 pub enum Request {
     /// The programs that start from now on belong to this server, or to none.
     Launch(Option<String>),
+    /// The server that is being launched runs the previous release.
+    PreviousRelease,
     /// The cluster is ready, and the run's time begins.
     Begin,
     /// The run is over, and its servers still exist.
@@ -110,6 +112,9 @@ pub struct CatalogEntry {
     /// A package or a source file.
     pub unit: String,
     pub origin: Origin,
+    /// The form by which a plan names the function, if others have its name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selector: Option<String>,
     /// Whether the function can run without passing its entry, as when it is inlined.
     pub may_run_unseen: bool,
 }
@@ -119,6 +124,9 @@ pub struct CatalogEntry {
 pub struct Coverage {
     pub path: String,
     pub checksum: u32,
+    /// Whether only servers of the previous release ran it.
+    #[serde(default)]
+    pub is_previous: bool,
     /// Empty if the executable is [known](CoverageOptions::known).
     pub catalog: Vec<CatalogEntry>,
     /// In time order.
@@ -144,4 +152,21 @@ impl Location {
             Location::Entry(name) | Location::Site(name, _) => Some(name),
         }
     }
+}
+
+/// A closure's name with `*` for the numbers that the compiler gave it: `main.serve.func*`, `serve::{closure#*}`. They change when
+/// another closure is added.
+pub fn without_ordinals(name: &str) -> String {
+    let (mut plain, mut is_ordinal) = (String::new(), false);
+    for character in name.chars() {
+        let is_digit = character.is_ascii_digit();
+        if is_digit && [".func", "#", "*."].iter().any(|end| plain.ends_with(end)) {
+            plain.push('*');
+            is_ordinal = true;
+        } else if !(is_digit && is_ordinal) {
+            plain.push(character);
+            is_ordinal = false;
+        }
+    }
+    plain
 }

@@ -54,6 +54,7 @@ pub fn program_run(
     Coverage {
         path,
         checksum,
+        is_previous,
         catalog,
         hits,
     }: Coverage,
@@ -61,6 +62,7 @@ pub fn program_run(
     let functions = catalog.into_iter().map(|entry| FunctionCoverage {
         definition: location(entry.definition),
         unit: entry.unit,
+        selector: entry.selector,
         origin: match entry.origin {
             Origin::Own => CodeOrigin::Own,
             Origin::Dependency => CodeOrigin::Dependency,
@@ -82,6 +84,7 @@ pub fn program_run(
         program: ProgramCoverage {
             path,
             checksum,
+            is_previous,
             functions: functions.collect(),
         },
         hits: hits.into_iter().map(hit).collect(),

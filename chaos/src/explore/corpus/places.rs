@@ -116,7 +116,7 @@ impl Vocabulary {
             let group = (Class::of(function, hit), (at_us as f64) < first_fault * 1e6);
             *totals.entry(group).or_default() += weight;
             places.push((
-                function.definition.function.clone(),
+                function.name_in_plans().clone(),
                 hit.site,
                 at_us,
                 group,

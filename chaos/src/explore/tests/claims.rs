@@ -79,6 +79,7 @@ pub(super) fn learn_from(explorer: &mut Explorer, trial: &Trial, plan: &Plan, re
         );
     }
     let function = |name: &&str| FunctionCoverage {
+        selector: None,
         definition: crate::result::SourceLocation {
             function: (*name).to_owned(),
             ..Default::default()
@@ -88,6 +89,7 @@ pub(super) fn learn_from(explorer: &mut Explorer, trial: &Trial, plan: &Plan, re
         reached: Reached::Never,
     };
     let program = ProgramCoverage {
+        is_previous: false,
         path: "kv".to_owned(),
         checksum: 1,
         functions: names.iter().map(function).collect(),

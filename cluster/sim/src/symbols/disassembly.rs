@@ -64,7 +64,7 @@ impl Symbols {
     pub(super) fn entries(&self, function: usize) -> impl Iterator<Item = u64> {
         self.functions[function].bodies.iter().map(|body| {
             let is_check = |it: &Instruction| {
-                self.go.is_some()
+                self.is_go(body.start)
                     && it.mnemonic() == Mnemonic::Cmp
                     && it.memory_displacement64() == STACK_GUARD
                     && matches!(it.memory_base(), Register::R14 | Register::RCX)
@@ -85,6 +85,15 @@ impl Symbols {
                 .filter(|it| it.mnemonic() == Mnemonic::Jbe)
                 .map_or(body.start, |it| it.next_ip())
         })
+    }
+
+    /// The calls and unconditional jumps in a body that lead to the wanted addresses.
+    pub(super) fn branches(&self, body: &Range<u64>, is_wanted: &dyn Fn(u64) -> bool) -> Vec<u64> {
+        let branches = self.instructions(body).filter(|instruction| {
+            matches!(instruction.mnemonic(), Mnemonic::Call | Mnemonic::Jmp)
+                && is_wanted(instruction.near_branch_target())
+        });
+        branches.map(|branch| branch.ip()).collect()
     }
 
     /// The name of the function that a call reaches: directly, or through the GOT or the PLT.

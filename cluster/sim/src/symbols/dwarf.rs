@@ -58,12 +58,31 @@ impl Dwarf {
         Some(frames.collect())
     }
 
-    /// The functions that were inlined somewhere, each with the address of one instance.
-    pub fn inlined(&self) -> BTreeMap<String, u64> {
-        let (mut found, mut headers) = (BTreeMap::new(), self.sections.units());
-        for unit in std::iter::from_fn(|| headers.next().ok()?)
+    /// Whether the descriptions of some functions are in separate files. Only their line table is then here.
+    pub fn is_split(&self) -> bool {
+        self.units().any(|unit| unit.dwo_id.is_some())
+    }
+
+    /// The address, file and line of each row of the line tables.
+    pub fn lines(&self) -> impl Iterator<Item = (u64, &str, u32)> {
+        let rows = self
+            .context
+            .find_location_range(0, u64::MAX)
+            .into_iter()
+            .flatten();
+        rows.filter_map(|(address, _, location)| Some((address, location.file?, location.line?)))
+    }
+
+    fn units(&self) -> impl Iterator<Item = gimli::Unit<Reader>> {
+        let mut headers = self.sections.units();
+        std::iter::from_fn(move || headers.next().ok()?)
             .flat_map(|header| self.sections.unit(header))
-        {
+    }
+
+    /// The functions that were inlined at the wanted addresses, each with the address of one instance.
+    pub fn inlined(&self, is_wanted: &dyn Fn(u64) -> bool) -> BTreeMap<String, u64> {
+        let mut found = BTreeMap::new();
+        for unit in self.units() {
             let (mut entries, mut origins) = (unit.entries(), BTreeSet::new());
             while let Ok(Some((_, entry))) = entries.next_dfs() {
                 if entry.tag() != gimli::DW_TAG_inlined_subroutine {
@@ -80,7 +99,8 @@ impl Dwarf {
                 else {
                     continue;
                 };
-                if matches!(entry.attr_value(gimli::DW_AT_abstract_origin), Ok(Some(gimli::AttributeValue::UnitRef(origin))) if !origins.insert(origin))
+                if !is_wanted(address)
+                    || matches!(entry.attr_value(gimli::DW_AT_abstract_origin), Ok(Some(gimli::AttributeValue::UnitRef(origin))) if !origins.insert(origin))
                 {
                     continue;
                 }

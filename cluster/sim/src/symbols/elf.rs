@@ -10,7 +10,8 @@ use object::{
 };
 
 use super::{Function, MAX_FUNCTIONS, names};
-use crate::code::Origin;
+
+const C_EXTENSIONS: [&str; 5] = [".c", ".cc", ".cpp", ".cxx", ".C"];
 
 pub struct Elf {
     pub data: Vec<u8>,
@@ -178,10 +179,11 @@ impl Elf {
             if symbol.kind() == SymbolKind::File {
                 source = raw;
             }
+            let unnumbered = raw.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
             let limit = match unwound.range(..=start).next_back() {
                 _ if symbol.kind() != SymbolKind::Text
                     || raw.is_empty()
-                    || raw.contains(".cold") =>
+                    || unnumbered.ends_with(".cold") =>
                 {
                     return None;
                 }
@@ -192,16 +194,15 @@ impl Elf {
                 names::demangle(raw),
                 start..start.checked_add(symbol.size())?.min(limit),
             );
-            let unit = if symbol.is_local() && source.ends_with(".c") {
-                source.to_owned()
-            } else {
-                names::namespace(&name)
-            };
+            let is_c = C_EXTENSIONS.iter().any(|end| source.ends_with(end));
             Some(Function {
+                unit: names::namespace(&name),
                 name,
-                unit,
-                origin: Origin::Own,
+                source: String::from_iter((symbol.is_local() && is_c).then_some(source)),
+                is_clone: raw.contains('.'),
+                inner_starts: Vec::from_iter(raw.contains(".part.").then_some(start)),
                 bodies: vec![body],
+                ..Function::default()
             })
         });
         functions.take(MAX_FUNCTIONS + 1).collect()

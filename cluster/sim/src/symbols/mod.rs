@@ -10,6 +10,7 @@ mod elf;
 mod go;
 mod names;
 mod origin;
+mod selection;
 #[cfg(test)]
 mod tests;
 mod unwind;
@@ -20,7 +21,7 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::ops::Range;
 
-use crate::code::{CatalogEntry, Frame, Location, Origin};
+use crate::code::{CatalogEntry, Frame, Origin};
 use dwarf::Dwarf;
 use elf::Elf;
 use go::LineTable;
@@ -32,13 +33,22 @@ pub use unwind::Registers;
 const MAX_BYTES: u64 = 1 << 30;
 const MAX_FUNCTIONS: usize = 1_000_000;
 
+#[derive(Default)]
 pub struct Function {
     pub name: String,
-    /// A package, module or namespace, or the file of a static function.
+    /// A package, module or namespace.
     unit: String,
-    pub origin: Origin,
+    /// The name of the source file, which the symbol table has for static functions and clones. Otherwise empty.
+    source: String,
+    /// By its name. `None` if that is reserved for the toolchain, which some programs ignore.
+    origin: Option<Origin>,
+    is_go: bool,
+    /// Whether the compiler derived all its bodies from another function, as with `.isra.0`.
+    is_clone: bool,
     /// Generic and cloned functions have several.
     bodies: Vec<Range<u64>>,
+    /// The starts of the bodies that another body calls to do the work: GCC's `.part.0`, and Go's shaped instances.
+    inner_starts: Vec<u64>,
 }
 
 /// All addresses are those of the file, before relocation.
@@ -82,31 +92,30 @@ impl Symbols {
                 LineTable::find(&elf).ok_or("its Go line table is malformed, or older than Go 1.16")
             })
             .transpose()?;
-        let mut functions = match &go {
-            Some(table) => table.functions(&elf),
-            None => elf.functions(),
-        };
+        let mut functions = elf.functions();
+        if let Some(table) = &go {
+            functions.retain(|function| !table.covers(function.bodies[0].start));
+            functions.extend(table.functions(&elf));
+        }
         if functions.len() > MAX_FUNCTIONS {
             return Err(format!("it has more than {MAX_FUNCTIONS} functions"));
         }
         functions.retain(|it| elf.code(&it.bodies[0]).is_some_and(|code| !code.is_empty()));
         functions.sort_by(|one, other| {
-            (&one.name, &one.unit, one.bodies[0].start).cmp(&(
-                &other.name,
-                &other.unit,
-                other.bodies[0].start,
-            ))
+            (one.key(), one.bodies[0].start).cmp(&(other.key(), other.bodies[0].start))
         });
         functions.dedup_by(|next, kept| {
-            let is_same = (&next.name, &next.unit) == (&kept.name, &kept.unit);
+            let is_same = next.key() == kept.key();
             if is_same && kept.bodies.last() != next.bodies.last() {
                 kept.bodies.append(&mut next.bodies);
+                kept.inner_starts.append(&mut next.inner_starts);
+                kept.is_clone &= next.is_clone;
             }
             is_same
         });
         let (origins, mut starts) = (Origins::new(&elf, name), BTreeMap::<_, Vec<_>>::new());
         for (index, function) in functions.iter_mut().enumerate() {
-            function.origin = origins.by_name(&function.name, &function.unit);
+            function.origin = origins.by_name(&function.name, &function.unit, function.is_go);
             function
                 .bodies
                 .iter()
@@ -170,26 +179,35 @@ impl Symbols {
         self.functions.iter().map(|it| &*it.name)
     }
 
-    /// The instructions of a location, except in code that several functions share.
-    pub fn addresses(&self, location: &Location) -> Vec<u64> {
-        let mut found = Vec::new();
-        for (index, _) in location
-            .function()
-            .into_iter()
-            .flat_map(|name| matching(self.names(), name))
-        {
-            match location {
-                Location::Site(_, wanted) => found.extend(
-                    self.sites(index)
-                        .iter()
-                        .filter(|it| wanted.is_none_or(|number| number == it.number))
-                        .map(|it| it.address),
-                ),
-                _ => found.extend(self.entries(index)),
-            }
+    /// A function's name, with the position of its first instruction.
+    fn definition(&self, function: &Function) -> Frame {
+        Frame {
+            function: function.name.clone(),
+            ..self
+                .frames(function.bodies[0].start)
+                .pop()
+                .unwrap_or_default()
         }
-        found.retain(|&address| self.opcode(address).is_some() && !self.is_shared(address));
-        found
+    }
+
+    /// The origin of a function, as far as it is known without reading the debug information for every function.
+    pub fn origin(&self, function: usize) -> Origin {
+        let function = &self.functions[function];
+        function.origin.unwrap_or_else(|| {
+            let file = self.definition(function).file;
+            file.map_or(Origin::Standard, |file| origin::by_file(&file))
+        })
+    }
+
+    /// Whether it has code that Go's line table does not describe, apart from the toolchain's.
+    fn has_native_code(&self) -> bool {
+        let is_native =
+            |function: &Function| !function.is_go && function.origin != Some(Origin::Standard);
+        self.functions.iter().any(is_native)
+    }
+
+    fn is_go(&self, address: u64) -> bool {
+        self.go.as_ref().is_some_and(|table| table.covers(address))
     }
 
     /// Whether the code at an address belongs to several functions.
@@ -210,12 +228,16 @@ impl Symbols {
     }
 
     fn dwarf(&self) -> Option<&Dwarf> {
-        self.dwarf.get_or_init(|| Dwarf::load(&self.elf)).as_ref()
+        let load =
+            || (self.go.is_none() || self.has_native_code()).then(|| Dwarf::load(&self.elf))?;
+        self.dwarf.get_or_init(load).as_ref()
     }
 
     /// The functions at an address: the inlined ones from the innermost, and last the one that contains them.
     pub fn frames(&self, address: u64) -> Vec<Frame> {
-        if let Some(table) = &self.go {
+        if let Some(table) = &self.go
+            && table.covers(address)
+        {
             return table.frames(&self.elf, address).unwrap_or_default();
         }
         let mut frames = self
@@ -235,6 +257,10 @@ impl Symbols {
 }
 
 impl Function {
+    fn key(&self) -> (&str, &str) {
+        (&self.name, &self.source)
+    }
+
     /// Whether it is a function of the standard library into which compilers inline the body of a thread or a closure.
     pub fn wraps_closure(&self) -> bool {
         [

@@ -2,6 +2,8 @@
 
 use cpp_demangle::{DemangleOptions, Symbol};
 
+use crate::code::without_ordinals;
+
 /// Longer names are cut.
 pub const MAX_LENGTH: usize = 4096;
 const MAX_SUGGESTIONS: usize = 4;
@@ -86,11 +88,18 @@ fn path(name: &str) -> Vec<&str> {
     found
 }
 
-/// The functions that `wanted` names, with their positions: exactly, or else by the end of their path.
+/// The functions that `wanted` names, with their positions: exactly, or else by the end of their path. A name
+/// [`without_ordinals`] means all the closures that differ only in those.
 pub fn matching<'a>(
     names: impl Iterator<Item = &'a str> + Clone,
     wanted: &str,
 ) -> Vec<(usize, &'a str)> {
+    if wanted.contains(".func*") || wanted.contains("#*") {
+        let named = names.enumerate();
+        return named
+            .filter(|(_, name)| without_ordinals(name) == wanted)
+            .collect();
+    }
     let exact = Vec::from_iter(names.clone().enumerate().filter(|it| it.1 == wanted));
     let end = path(wanted);
     let parameters = wanted
@@ -178,6 +187,21 @@ mod tests {
             );
         }
         assert_eq!(closest(NAMES.into_iter(), "Log::apend"), [NAMES[2]]);
+    }
+
+    #[test]
+    fn a_name_without_ordinals_matches_every_closure_of_its_function() {
+        let names = [
+            "kv2.serve.func1",
+            "kv2.serve.func12",
+            "kv2.serve.func1.2",
+            "kv2.serve",
+            "run::{closure#0}",
+        ];
+        for (index, expected) in [(0, &[0, 1][..]), (2, &[2]), (3, &[3]), (4, &[4])] {
+            let found = matching(names.into_iter(), &without_ordinals(names[index]));
+            assert_eq!(Vec::from_iter(found.iter().map(|found| found.0)), expected);
+        }
     }
 
     #[test]

@@ -27,8 +27,26 @@ const RUNTIMES: [(&str, &str); 12] = [
 const RUST_STANDARD: &str = "std core alloc std_detect hashbrown gimli addr2line object memchr miniz_oxide adler2 rustc_demangle panic_unwind compiler_builtins str char bool f32 f64 u8 u16 u32 u64 u128 usize i8 i16 i32 i64 i128 isize";
 /// The first elements of the import paths of Go's standard library.
 const GO_STANDARD: &str = "archive bufio bytes cmp compress container context crypto database debug embed encoding errors expvar flag fmt go hash html image index internal io iter log maps math mime net os path plugin reflect regexp runtime slices sort strconv strings sync syscall testing text time unicode unique vendor weak";
-const STANDARD_DIRS: [&str; 4] = ["/rustc/", "/rust/deps/", "/rustlib/", "/include/c++/"];
-const DEPENDENCY_DIRS: [&str; 8] = [
+/// The starts of the names that the toolchains of C, C++ and Rust define.
+const TOOLCHAIN_PREFIXES: &str =
+    "_GLOBAL_ _start _dl_ _IO_ _Unwind_ __libc_ __static_init __gnu_cxx __cxx __rust __rdl_ __rg_";
+/// The C functions of Go's runtime, apart from those with `cgo` in their names.
+const CGO_RUNTIME: [&str; 3] = ["crosscall", "fatalf", "threadentry"];
+const STANDARD_DIRS: [&str; 7] = [
+    "/rustc/",
+    "/rust/deps/",
+    "/rustlib/",
+    "/include/c++/",
+    "/libgcc/",
+    "/sysdeps/",
+    "/runtime/cgo/",
+];
+const DEPENDENCY_DIRS: [&str; 13] = [
+    "/pkg/mod/",
+    "/boost/",
+    "/absl/",
+    "/.conan",
+    "/vcpkg",
     "/registry/src/",
     "/git/checkouts/",
     "/vendor/",
@@ -47,15 +65,15 @@ pub fn runtime(elf: &Elf) -> Option<&'static str> {
     Some(runtime)
 }
 
-pub enum Origins {
-    /// The repository of the main module, and the name of the executable.
-    Go {
-        repository: String,
-        program: String,
-    },
-    /// The crates from a registry.
-    Rust(BTreeSet<String>),
-    C,
+/// What an executable tells about the origins of its functions' names.
+pub struct Origins {
+    /// The repository of Go's main module, if there is any Go code.
+    repository: Option<String>,
+    program: String,
+    /// The crates from a registry, if `main` is written in Rust.
+    crates: Option<BTreeSet<String>>,
+    /// Whether the C library is part of the executable.
+    is_static: bool,
 }
 
 /// The text after each occurrence of a marker in a section, cut after a length that suffices for a path.
@@ -69,93 +87,103 @@ fn texts_after(elf: &Elf, section: &str, marker: &str) -> Vec<String> {
         .collect()
 }
 
+fn go_repository(elf: &Elf) -> String {
+    let line = [".go.buildinfo", ".rodata"]
+        .iter()
+        .find_map(|section| texts_after(elf, section, "\nmod\t").pop())
+        .unwrap_or_default();
+    let module = line.split('\t').next().unwrap_or_default();
+    let levels = if module.starts_with("git") { 3 } else { 2 };
+    Vec::from_iter(module.split('/').take(levels)).join("/")
+}
+
+/// The locations of panics have the form `registry/src/INDEX/NAME-VERSION/`.
+fn registry_crates(elf: &Elf) -> BTreeSet<String> {
+    let name = |path: &String| {
+        let directory = path.split('/').nth(1)?.split('.').next()?;
+        Some(directory.rsplit_once('-')?.0.replace('-', "_"))
+    };
+    texts_after(elf, ".rodata", "/registry/src/")
+        .iter()
+        .filter_map(name)
+        .collect()
+}
+
 impl Origins {
     pub fn new(elf: &Elf, program: &str) -> Origins {
-        if elf.is_go() {
-            let line = [".go.buildinfo", ".rodata"]
-                .iter()
-                .find_map(|section| texts_after(elf, section, "\nmod\t").pop())
-                .unwrap_or_default();
-            let module = line.split('\t').next().unwrap_or_default();
-            let levels = if module.starts_with("git") { 3 } else { 2 };
-            return Origins::Go {
-                repository: Vec::from_iter(module.split('/').take(levels)).join("/"),
-                program: program.to_owned(),
-            };
-        }
-        if !elf.file().symbols().any(|it| {
-            it.name()
+        let is_rust = elf.file().symbols().any(|symbol| {
+            symbol
+                .name()
                 .is_ok_and(|name| name.contains("3std2rt") && name.contains("lang_start"))
-        }) {
-            return Origins::C;
+        });
+        Origins {
+            repository: elf.is_go().then(|| go_repository(elf)),
+            program: program.to_owned(),
+            crates: is_rust.then(|| registry_crates(elf)),
+            is_static: elf.section(".interp").is_none(),
         }
-        // The locations of panics have the form `registry/src/INDEX/NAME-VERSION/`.
-        let crates = texts_after(elf, ".rodata", "/registry/src/")
-            .into_iter()
-            .filter_map(|path| {
-                Some(
-                    path.split('/')
-                        .nth(1)?
-                        .split('.')
-                        .next()?
-                        .rsplit_once('-')?
-                        .0
-                        .replace('-', "_"),
-                )
-            });
-        Origins::Rust(crates.collect())
     }
 
-    pub fn by_name(&self, name: &str, unit: &str) -> Origin {
+    /// `None` for a name that is reserved for the toolchain, but not known to be its.
+    pub fn by_name(&self, name: &str, unit: &str, is_go: bool) -> Option<Origin> {
         let root = unit.split([':', '/']).next().unwrap_or_default();
-        let (is_standard, is_own) = match self {
-            Origins::Go {
-                repository,
-                program,
-            } => {
-                let is_wrapper = name.contains(".deferwrap")
-                    || name.contains(".gowrap")
-                    || name.contains("·dwrap");
+        let is_listed = |roots: &str| roots.split(' ').any(|listed| listed == root);
+        let (is_standard, is_own) = match (&self.repository, &self.crates) {
+            (Some(repository), _) if is_go => {
+                let is_wrapper = [".deferwrap", ".gowrap", "·dwrap"]
+                    .iter()
+                    .any(|part| name.contains(part));
                 let is_inside = unit
                     .strip_prefix(repository)
                     .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+                let is_program =
+                    repository.is_empty() && unit.split('/').any(|part| part == self.program);
                 (
-                    is_wrapper
-                        || root.is_empty()
-                        || (!is_inside && GO_STANDARD.split(' ').any(|it| it == root)),
-                    is_inside
-                        || !root.contains('.')
-                        || (repository.is_empty() && unit.split('/').any(|it| it == program)),
+                    is_wrapper || root.is_empty() || (!is_inside && is_listed(GO_STANDARD)),
+                    is_inside || !root.contains('.') || is_program,
                 )
             }
-            Origins::Rust(crates) => (
-                RUST_STANDARD.split(' ').any(|it| it == root)
-                    || name.starts_with('_')
-                    || name.starts_with("rust_")
-                    || name == "main",
+            _ if TOOLCHAIN_PREFIXES
+                .split(' ')
+                .any(|prefix| name.starts_with(prefix)) =>
+            {
+                (true, false)
+            }
+            (Some(_), _)
+                if name.contains("cgo")
+                    || CGO_RUNTIME.iter().any(|prefix| name.starts_with(prefix)) =>
+            {
+                (true, false)
+            }
+            (_, Some(_))
+                if root.is_empty()
+                    && (name.starts_with('_') || name.starts_with("rust_") || name == "main") =>
+            {
+                return None;
+            }
+            (_, Some(crates)) => (
+                is_listed(RUST_STANDARD),
                 name.contains("::") && !crates.contains(root),
             ),
-            Origins::C => (
-                root == "std"
-                    || ["__", "_GLOBAL_", "_start", "_dl_", "_IO_", "_Unwind_"]
-                        .iter()
-                        .any(|it| name.starts_with(it)),
-                !["boost", "absl", "google", "fmt"].contains(&root),
-            ),
+            _ if self.is_static && name.starts_with("__") => return None,
+            _ => (root == "std", !is_listed("boost absl google fmt")),
         };
-        match (is_standard, is_own) {
+        Some(match (is_standard, is_own) {
             (true, _) => Origin::Standard,
             (_, true) => Origin::Own,
             _ => Origin::Dependency,
-        }
+        })
     }
 }
 
-/// Corrects the origin of a function that has this source file.
-pub fn by_file(origin: Origin, file: &str) -> Origin {
-    match origin {
-        _ if STANDARD_DIRS.iter().any(|dir| file.contains(dir)) => Origin::Standard,
-        Origin::Own if DEPENDENCY_DIRS.iter().any(|dir| file.contains(dir)) => Origin::Dependency,
-        _ => origin,
+/// The origin of a function that is not written in Go, by its source file.
+pub fn by_file(file: &str) -> Origin {
+    let is_in = |dirs: &[&str]| dirs.iter().any(|dir| file.contains(dir));
+    if is_in(&STANDARD_DIRS) {
+        Origin::Standard
+    } else if is_in(&DEPENDENCY_DIRS) {
+        Origin::Dependency
+    } else {
+        Origin::Own
     }
 }

@@ -7,6 +7,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
+use crate::code::Location;
 
 const SOURCE: &str = "#include <pthread.h>
 volatile int state; pthread_mutex_t lock;

@@ -106,10 +106,12 @@ impl ExternalBackend {
 
     /// Leaves the restart of a server or process to a fault that stops or starts it. Returns its exit, if one was pending.
     pub(super) fn cancel_pending_restarts(&mut self, node: &str) -> Option<NodeChange> {
-        let is_meant = |name: &String, _: &mut _| name == node || server_of(name) == node;
-        let cancelled = Vec::from_iter(self.allowed_exits.pending.extract_if(.., is_meant));
+        let pending = std::mem::take(&mut self.allowed_exits.pending).into_iter();
+        let (cancelled, others): (BTreeMap<_, _>, _) =
+            pending.partition(|(name, _)| name == node || server_of(name) == node);
+        self.allowed_exits.pending = others;
         let mut exited = None;
-        for (_, PendingRestart { job, status, .. }) in cancelled {
+        for PendingRestart { job, status, .. } in cancelled.into_values() {
             self.cancel_job(job);
             let node = node.to_owned();
             exited = Some(NodeChange::Exited { node, status });

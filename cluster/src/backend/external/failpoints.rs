@@ -7,7 +7,7 @@ use paxosctl_engine::fault::FaultEffect;
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::{Failpoint, Fault, Plan, Watch};
 use paxosctl_engine::record::ThreadHold;
-use paxosctl_engine::system::EventSource;
+use paxosctl_engine::system::{EventSource, Release};
 use paxosctl_engine::under_test::HOLD_LIMIT;
 use paxosctl_sim::code::{self, Location, Reply, Request};
 use paxosctl_sim::guest::{self, ask};
@@ -45,8 +45,11 @@ fn location(failpoint: &Failpoint) -> Location {
 }
 
 /// Tells the supervisor that the program which `spawn` starts belongs to a server, unlike probes and actions.
-pub(super) fn launch<T>(server: &str, spawn: impl FnOnce() -> T) -> T {
+pub(super) fn launch<T>(server: &str, release: Release, spawn: impl FnOnce() -> T) -> T {
     ask(&Request::Launch(Some(server.to_owned())));
+    if !release.is_current() {
+        ask(&Request::PreviousRelease);
+    }
     let spawned = spawn();
     ask(&Request::Launch(None));
     spawned

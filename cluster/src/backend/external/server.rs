@@ -14,7 +14,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use paxosctl_engine::system::{
-    Command, Description, FileTemplate, Process, ReadinessProbe, ServerSpec, StopSignal,
+    Command, Description, FileTemplate, Process, ReadinessProbe, Release, ServerSpec, StopSignal,
     UnmarkedProgram,
 };
 use paxosctl_engine::under_test::{ExitStatus, ExpectedExit};
@@ -79,6 +79,7 @@ pub struct Server {
     pub restarts: u64,
     /// Replacement programs from a rolling upgrade, by process name.
     upgrades: BTreeMap<String, String>,
+    release: Release,
     /// Further arguments of the first process, since the server was removed and added again.
     pub(super) join_args: Vec<String>,
     /// Output logs, by process name.
@@ -149,6 +150,7 @@ impl Server {
             started_at: Duration::ZERO,
             restarts: 0,
             upgrades: BTreeMap::new(),
+            release: Release::Current,
             join_args: Vec::new(),
             output_logs: BTreeMap::new(),
         };
@@ -362,7 +364,7 @@ impl Server {
         let program = self.program(&process.command, words.as_deref(), map)?;
         let mut program = program(stdout, stderr);
         super::assertions::assign_file(&mut program.env, &self.name, words.is_some(), map);
-        let pid = super::failpoints::launch(&self.name, || {
+        let pid = super::failpoints::launch(&self.name, self.release, || {
             self.sandbox.spawn(|host| match words {
                 Some(_) => host.run_entrypoint(program),
                 None => host.run(program),
@@ -547,6 +549,7 @@ impl Server {
     ) -> Result<(), UnmarkedProgram> {
         let first = self.spec.start.first().map(|process| process.name.as_str());
         let process = process.or(first).unwrap_or_default().to_owned();
+        self.release = Release::from_placeholder(program).unwrap_or(Release::Current);
         match map.description.replacement(&self.name, program) {
             Some(program) => self.upgrades.insert(process, program),
             None => self.upgrades.remove(&process),

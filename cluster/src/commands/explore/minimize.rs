@@ -72,7 +72,7 @@ impl Session<'_> {
             time: deadline.saturating_duration_since(Instant::now()),
             jobs: self.capacity.limit(),
             signature: Some(finding.signature.clone()),
-            observes_code: !self.args.no_coverage,
+            observes_code: self.has_coverage,
             work_dir: self.storage.minimization_dir(self.capacity.limit()),
             ..MinimizeOptions::for_mode(self.mode())
         }

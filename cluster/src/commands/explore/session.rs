@@ -1,5 +1,6 @@
 //! Runs the trials of an exploration, several at a time, and records their results.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
 use std::sync::mpsc;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use paxosctl_engine::explore::{Explorer, PASSING_DIR, Scheduler, Trial};
 use paxosctl_engine::history::micros;
 use paxosctl_engine::report::{Confirmation, Ending, Exploration, leader_changes};
-use paxosctl_engine::result::{RunResult, Verdict};
+use paxosctl_engine::result::{FailureSignature, RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_sim::code::CoverageOptions;
 
@@ -47,6 +48,10 @@ pub(super) struct Session<'a> {
     scheduler: Scheduler,
     jobs: Vec<Job>,
     failures_in_a_row: u32,
+    /// Whether runs have the breakpoints of code coverage.
+    pub has_coverage: bool,
+    /// The failures that are known to occur without those breakpoints.
+    verified: BTreeSet<FailureSignature>,
     /// The merit of the saved passing run.
     passing: Option<Merit>,
 }
@@ -75,6 +80,8 @@ impl<'a> Session<'a> {
             scheduler: Scheduler::new(&mut explorer, args.lasts, numbers),
             jobs: Vec::new(),
             passing: None,
+            has_coverage: args.sim && !args.no_coverage,
+            verified: BTreeSet::new(),
             explorer,
             progress: Progress::new(args.progress, args.lasts),
             capacity: Capacity::new(
@@ -225,7 +232,7 @@ impl<'a> Session<'a> {
             Ok(plan) => {
                 let dir = self.storage.work_dir(trial.name());
                 let mut job = Job::new(trial, plan, dir);
-                if !self.args.no_coverage {
+                if self.has_coverage {
                     let known = self
                         .explorer
                         .code_coverage()
@@ -270,8 +277,11 @@ impl<'a> Session<'a> {
         let is_partial = run.checked.as_ref().is_ok_and(|it| {
             it.result.verdict == Verdict::Interrupted && it.result.violated().next().is_some()
         });
-        if !self.args.sim || !is_partial || self.interrupt.is_set() {
+        if !self.args.sim || self.interrupt.is_set() {
             return Some(run);
+        }
+        if !is_partial {
+            return Some(self.verify(job, run));
         }
         storage::remove(&job.dir);
         if self.explorer.report().violations().next().is_some()
@@ -283,6 +293,50 @@ impl<'a> Session<'a> {
             "{} had a violation when it was cancelled; repeating it in full",
             run.name
         ));
+        Some(self.repeat(job, run.took))
+    }
+
+    /// Repeats a run that shows a new failure without coverage, whose breakpoints a program may notice, as in a self-test. If that
+    /// changes the execution, the search goes on without coverage.
+    fn verify(&mut self, job: &Job, mut run: Finished) -> Finished {
+        let Ok(checked) = &mut run.checked else {
+            return run;
+        };
+        let failures = FailureSignature::all(&checked.result);
+        let is_new = failures
+            .iter()
+            .any(|failure| !self.verified.contains(failure))
+            || (checked.result.verdict == Verdict::CouldNotRun && self.passing.is_none());
+        if !is_new || matches!(job.coverage, CoverageUse::None) || !CoverageUse::supports(&job.plan)
+        {
+            return run;
+        }
+        storage::remove(&job.dir);
+        let mut repeated = self.repeat(job, run.took);
+        let Ok(plain) = &mut repeated.checked else {
+            return repeated;
+        };
+        let digest = |result: &RunResult| Some(result.simulation.as_ref()?.digest.clone());
+        if digest(&plain.result) == digest(&checked.result) {
+            plain.code = std::mem::take(&mut checked.code);
+            self.verified.extend(failures);
+        } else if plain.result.verdict != Verdict::Interrupted
+            && (plain.result.verdict, FailureSignature::all(&plain.result))
+                != (checked.result.verdict, failures)
+            && std::mem::take(&mut self.has_coverage)
+        {
+            let note = format!(
+                "{} failed only with the breakpoints of code coverage, so a server may read its own code; the search went on as with --no-coverage",
+                run.name
+            );
+            self.progress.event(&note);
+            self.explorer.report_mut().add_note(note);
+        }
+        repeated
+    }
+
+    /// Runs a job again, without coverage. `took` is the duration of its first run.
+    fn repeat(&mut self, job: &Job, took: Duration) -> Finished {
         let (mode, again) = (
             self.mode(),
             Job::new(job.trial.clone(), job.plan.clone(), job.dir.clone()),
@@ -290,8 +344,7 @@ impl<'a> Session<'a> {
         let repeated = thread::scope(|scope| {
             let repetition = scope.spawn(|| again.execute(mode));
             while !repetition.is_finished() {
-                if self.interrupt.is_set() || again.started.elapsed() > run.took * REPETITION_FACTOR
-                {
+                if self.interrupt.is_set() || again.started.elapsed() > took * REPETITION_FACTOR {
                     again.cancellation.cancel();
                 }
                 self.progress
@@ -300,7 +353,7 @@ impl<'a> Session<'a> {
             }
             repetition.join()
         });
-        Some(repeated.unwrap_or_else(|panic| resume_unwind(panic)))
+        repeated.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
     /// Records a run, and keeps or removes its directory. Returns a trial that must be repeated.

@@ -42,7 +42,9 @@ impl Breakpoints {
             .functions
             .iter()
             .enumerate()
-            .filter(|(_, it)| it.origin != Origin::Standard || it.wraps_closure());
+            .filter(|(index, function)| {
+                symbols.origin(*index) != Origin::Standard || function.wraps_closure()
+            });
         let probes = wanted.flat_map(|(function, _)| {
             symbols.own_starts(function).map(move |start| {
                 (
@@ -67,12 +69,11 @@ impl Breakpoints {
         let Some(symbols) = self.programs[id].symbols().filter(|_| is_wanted) else {
             return;
         };
+        let origin = symbols.origin(entry.function);
         let sites = symbols
             .sites(entry.function)
             .into_iter()
-            .filter(|it| {
-                it.synchronizes || symbols.functions[entry.function].origin != Origin::Dependency
-            })
+            .filter(|it| it.synchronizes || origin != Origin::Dependency)
             .filter(|it| !symbols.is_shared(it.address));
         self.probe(
             id,
@@ -128,6 +129,7 @@ impl Breakpoints {
             Some(Coverage {
                 path: program.path.clone(),
                 checksum,
+                is_previous: !program.is_current,
                 catalog,
                 hits: program.probes.hits.clone(),
             })

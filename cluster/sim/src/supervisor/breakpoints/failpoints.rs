@@ -13,6 +13,9 @@ use crate::supervisor::machine::{Machine, ROOT, State, ThreadId};
 pub struct Armed {
     failpoint: Failpoint,
     pub(super) points: BTreeSet<Point>,
+    /// The points at which a call goes on to another entry of its function, and the number of calls that are on that way.
+    continuations: BTreeSet<Point>,
+    continuing: u64,
     hits: u64,
     fired_on: Option<String>,
     /// The thread that it holds or held, and the time of that hold.
@@ -44,12 +47,21 @@ impl Breakpoints {
         self.end_holds(now, |it| it.thread == Some(thread));
     }
 
+    fn locate(&self, armed: &mut Armed) {
+        let location = &armed.failpoint.location;
+        armed.points = self.points(location);
+        armed.continuations = self.code_points(&|symbols| symbols.continuations(location));
+        // A body that begins with such a branch counts through the entry that it leads to.
+        armed
+            .continuations
+            .retain(|point| !armed.points.remove(point));
+        armed.points.extend(&armed.continuations);
+    }
+
     /// Extends the failpoints to an executable that no server has run before.
     pub(super) fn locate_failpoints(&mut self) {
         let mut armed = std::mem::take(&mut self.armed);
-        armed
-            .values_mut()
-            .for_each(|it| it.points = self.points(&it.failpoint.location));
+        armed.values_mut().for_each(|armed| self.locate(armed));
         self.armed = armed;
     }
 }
@@ -62,6 +74,7 @@ impl Machine {
                 all.launching = server.is_some().then_some(all.servers.len());
                 all.servers.extend(server);
             }
+            Request::PreviousRelease => all.previous.extend(all.launching),
             Request::Begin => {
                 all.begin(self.now);
                 self.mark_residents();
@@ -69,22 +82,22 @@ impl Machine {
             Request::End => self.mark_residents(),
             Request::Resolve(location) => return all.resolve(&location),
             Request::Arm(id, failpoint) => {
-                let points = all.points(&failpoint.location);
-                all.journal.extend(&points);
                 if let Some(name) = failpoint.location.function() {
                     all.named.entry(name.to_owned()).or_default();
                 }
-                let replaced = all.armed.insert(
-                    id,
-                    Armed {
-                        failpoint,
-                        points,
-                        hits: 0,
-                        fired_on: None,
-                        thread: None,
-                        hold: 0..0,
-                    },
-                );
+                let mut armed = Armed {
+                    failpoint,
+                    points: BTreeSet::new(),
+                    continuations: BTreeSet::new(),
+                    continuing: 0,
+                    hits: 0,
+                    fired_on: None,
+                    thread: None,
+                    hold: 0..0,
+                };
+                all.locate(&mut armed);
+                all.journal.extend(&armed.points);
+                let replaced = all.armed.insert(id, armed);
                 self.retire(replaced);
             }
             Request::Retarget(id, servers) => {
@@ -158,6 +171,14 @@ impl Machine {
         let (all, mut faults) = (&mut self.breakpoints, Vec::new());
         let server = &all.servers[space.server];
         for armed in all.armed.values_mut().filter(|it| it.counts(server, point)) {
+            if armed.continuations.contains(&point) {
+                armed.continuing += 1;
+                continue;
+            }
+            if armed.continuing > 0 {
+                armed.continuing -= 1;
+                continue;
+            }
             armed.hits += 1;
             all.named.extend(
                 armed

@@ -12,7 +12,7 @@ mod programs;
 mod sigtrap;
 mod stacks;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
@@ -64,6 +64,8 @@ pub struct Breakpoints {
     is_enabled: bool,
     coverage: Option<CoverageOptions>,
     servers: Vec<String>,
+    /// The indexes of the entries of `servers` that were launched with the previous release.
+    previous: BTreeSet<usize>,
     /// The server whose program the harness is starting.
     launching: Option<usize>,
     began: Option<Nanos>,

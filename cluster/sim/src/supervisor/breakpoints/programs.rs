@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use super::coverage::Probes;
 use super::{Breakpoints, Point, Space};
-use crate::code::{Location, Origin, Reply};
+use crate::code::{Location, Origin, Reply, without_ordinals};
 use crate::supervisor::image::{OWN_PROGRAM, Start};
 use crate::supervisor::machine::{Machine, ProcessId};
 use crate::symbols::{Symbols, closest, matching};
@@ -36,6 +36,8 @@ pub struct Program {
     /// Whether a server was running it when the run began or ended, unlike the commands of a start script.
     pub is_resident: bool,
     pub is_executed: bool,
+    /// Whether a server of any release but the previous one has run it.
+    pub is_current: bool,
     pub probes: Probes,
 }
 
@@ -86,10 +88,8 @@ impl Program {
                 format!("cannot read the functions of `{name}`: {reason}")
             }
             Content::Native(symbols)
-                if symbols
-                    .functions
-                    .iter()
-                    .all(|it| it.origin == Origin::Standard) =>
+                if (0..symbols.functions.len())
+                    .all(|index| symbols.origin(index) == Origin::Standard) =>
             {
                 format!(
                     "`{name}` has no symbols, so only clock reads are available as failpoints; use a build that is not stripped"
@@ -137,6 +137,7 @@ impl Breakpoints {
                     content,
                     is_resident: false,
                     is_executed: false,
+                    is_current: false,
                     probes: Probes::default(),
                 });
                 self.programs.len() - 1
@@ -147,20 +148,24 @@ impl Breakpoints {
         self.programs.iter().filter(|it| it.is_resident)
     }
 
-    pub(super) fn points(&self, location: &Location) -> BTreeSet<Point> {
-        let executables = self
-            .programs
-            .iter()
-            .enumerate()
-            .filter_map(|(id, it)| Some((id, it.symbols().filter(|_| it.is_executed)?)));
-        let code = executables.flat_map(|(id, symbols)| {
-            symbols
-                .addresses(location)
-                .into_iter()
-                .map(move |address| Point::Code(id, address))
-        });
-        code.chain((*location == Location::Clock).then_some(Point::Clock))
+    /// The instructions that `find` selects in each executable.
+    pub(super) fn code_points(&self, find: &dyn Fn(&Symbols) -> Vec<u64>) -> BTreeSet<Point> {
+        let programs = self.programs.iter().enumerate();
+        let executed = programs.filter(|(_, program)| program.is_executed);
+        let found = executed.filter_map(|(id, program)| Some((id, find(program.symbols()?))));
+        found
+            .flat_map(|(id, addresses)| {
+                addresses
+                    .into_iter()
+                    .map(move |address| Point::Code(id, address))
+            })
             .collect()
+    }
+
+    pub(super) fn points(&self, location: &Location) -> BTreeSet<Point> {
+        let mut points = self.code_points(&|symbols| symbols.addresses(location));
+        points.extend((*location == Location::Clock).then_some(Point::Clock));
+        points
     }
 
     /// Checks that a location names exactly one function.
@@ -173,22 +178,24 @@ impl Breakpoints {
             .iter()
             .filter(|it| it.is_executed)
             .filter_map(Program::symbols);
-        let mut found = BTreeSet::from_iter(
-            symbols
-                .clone()
-                .flat_map(|it| matching(it.names(), wanted))
-                .map(|it| it.1),
-        );
+        let (mut found, mut is_exact) = (BTreeSet::new(), false);
+        for symbols in symbols.clone() {
+            for function in symbols.select(wanted) {
+                let name = &symbols.functions[function].name;
+                let is_closure = without_ordinals(name) == wanted && name != wanted;
+                is_exact |= is_closure || wanted.ends_with(name);
+                found.insert(match symbols.selector(function) {
+                    _ if is_closure => wanted.to_owned(),
+                    selector => selector.unwrap_or_else(|| name.clone()),
+                });
+            }
+        }
         // A short name may also mean a function that has no code of its own.
-        let is_short = !found.is_empty() && !found.contains(wanted);
-        let inlined = symbols
-            .filter(|_| is_short)
-            .flat_map(|it| it.inlined().keys());
-        found.extend(
-            matching(inlined.map(String::as_str), wanted)
-                .into_iter()
-                .map(|it| it.1),
-        );
+        if !found.is_empty() && !is_exact {
+            let inlined = symbols.flat_map(|symbols| symbols.inlined().keys());
+            let inlined = matching(inlined.map(String::as_str), wanted);
+            found.extend(inlined.into_iter().map(|(_, name)| name.to_owned()));
+        }
         let unreadable = self
             .residents()
             .find(|it| matches!(it.content, Content::Unreadable(_)))
@@ -212,7 +219,7 @@ impl Breakpoints {
             (1, _) => Reply::Done,
             (count, _) => Reply::Ambiguous(format!(
                 "`{wanted}` matches {count} functions; choose one, such as {}",
-                list(found)
+                list(found.iter().map(String::as_str))
             )),
         }
     }
@@ -284,6 +291,7 @@ impl Machine {
         };
         let link = format!("/proc/{}/exe", pid.0);
         let program = all.load(&fs::read_link(&link)?.to_string_lossy(), &link);
+        all.programs[program].is_current |= !all.previous.contains(&server);
         if !std::mem::replace(&mut all.programs[program].is_executed, true) {
             all.probe_functions(program);
             all.locate_failpoints();

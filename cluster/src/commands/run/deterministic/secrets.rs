@@ -1,4 +1,4 @@
-//! Keeps passwords that are part of a file name out of a saved simulation.
+//! Keeps passwords that are part of the name of a file or a thread out of a saved simulation.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -25,6 +25,9 @@ pub(super) fn remove(
     redact::register(description);
     if !redact::has_passwords() {
         return Ok(());
+    }
+    for firing in &mut summary.firings {
+        firing.thread = redact::mask(&firing.thread);
     }
     let mut withhold = |path: &str, sum: u32| {
         has_password(path)
