@@ -1,4 +1,7 @@
 //! Finds the events that set failing runs apart, as in statistical debugging (Liblit et al., PLDI 2005).
+//!
+//! The runs of the minimization only suggest *leads*: a few of many events, in runs that mostly share one seed. Runs with new seeds
+//! then test each lead, at a significance level that is divided by the number of leads (Bonferroni).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +17,8 @@ use crate::system::EventSource;
 const MAX_RUNS: u32 = 40;
 const MIN_FAILING_SHARE: f64 = 0.8;
 const MAX_PASSING_SHARE: f64 = 0.5;
-/// Just admits an event that four failing runs have and four passing runs lack.
-const MAX_P_VALUE: f64 = 0.015;
+/// The accepted probability that an explanation names any event by chance.
+const SIGNIFICANCE: f64 = 0.05;
 /// The difference in shares that a point of [`Occurrence::interest`] is worth.
 const INTEREST_WEIGHT: f64 = 0.03;
 /// The events that are shown: by source before the first symptom, and of any source after it.
@@ -54,90 +57,185 @@ impl Counted {
         }
     }
 
-    fn is_distinctive(&self) -> bool {
-        self.failing[1].min(self.passing[1]) >= Explanation::MIN_COMPARED
+    fn is_typical(&self) -> bool {
+        self.failing[1].min(self.passing[1]) > 0
             && share(self.failing) >= MIN_FAILING_SHARE
             && share(self.passing) <= MAX_PASSING_SHARE
-            && p_value(self.failing, self.passing) <= MAX_P_VALUE
     }
 }
 
-/// The parts of an explanation that come from the events of `run`.
-pub(super) fn compare<'a>(
-    run: &SavedRun,
-    samples: impl DoubleEndedIterator<Item = &'a Sample>,
-) -> Explanation {
-    // Later runs are closer to the minimized plan.
-    let mut similar = Vec::from_iter(samples.rev());
-    let is_disturbed = |it: &Sample| it.effective_faults > 0 || run.plan.faults.is_empty();
-    let kinds = |plan: &Plan| BTreeSet::from_iter(plan.faults.iter().map(|it| it.spec.kind.name));
-    similar.sort_by_cached_key(|it| {
-        (
-            !is_disturbed(it),
-            kinds(run.plan).difference(&kinds(&it.plan)).count(),
-        )
-    });
-    let [failing, passing] = [true, false].map(|failed| {
-        let runs = similar
+/// Failing and passing runs.
+pub(super) struct Groups<'a> {
+    failing: Vec<&'a Sample>,
+    passing: Vec<&'a Sample>,
+}
+
+fn is_disturbed(sample: &Sample, plan: &Plan) -> bool {
+    sample.effective_faults > 0 || plan.faults.is_empty()
+}
+
+impl<'a> Groups<'a> {
+    /// The runs that resemble `plan` most. In a simulation, whatever a seed decides recurs in all its runs, so each group has it once.
+    pub fn new(plan: &Plan, samples: &[&'a Sample], is_deterministic: bool) -> Groups<'a> {
+        // Later runs are closer to the minimized plan.
+        let mut similar = Vec::from_iter(samples.iter().copied().rev());
+        let kinds =
+            |plan: &Plan| BTreeSet::from_iter(plan.faults.iter().map(|fault| fault.spec.kind.name));
+        similar.sort_by_cached_key(|sample| {
+            (
+                !is_disturbed(sample, plan),
+                kinds(plan).difference(&kinds(&sample.plan)).count(),
+            )
+        });
+        let [failing, passing] = [true, false].map(|has_failed| {
+            let mut seeds = BTreeSet::new();
+            let runs = similar.iter().copied().filter(|sample| {
+                sample.has_failed() == Some(has_failed)
+                    && sample.plan.faults_until.is_none()
+                    && (seeds.insert(sample.plan.seed) || !is_deterministic)
+            });
+            // A run without faults lacks every event of a recovery, so it only stands in for missing near misses.
+            let is_needed = |(sample, rank): &(&Sample, u32)| {
+                is_disturbed(sample, plan) || *rank < Explanation::MIN_COMPARED
+            };
+            Vec::from_iter(
+                runs.zip(0..MAX_RUNS)
+                    .filter(is_needed)
+                    .map(|(sample, _)| sample),
+            )
+        });
+        Groups { failing, passing }
+    }
+
+    /// The plans of the nearest passing runs.
+    pub fn near_misses(&self, plan: &Plan) -> Vec<Plan> {
+        let has_disturbed = self.passing.iter().any(|sample| is_disturbed(sample, plan));
+        let nearest = self
+            .passing
             .iter()
-            .copied()
-            .filter(|it| it.has_failed() == Some(failed))
-            .zip(0..MAX_RUNS);
-        // A run without faults lacks every event of a recovery, so it only stands in for missing near misses.
-        Vec::from_iter(
-            runs.filter(|(it, rank)| is_disturbed(it) || *rank < Explanation::MIN_COMPARED)
-                .map(|it| it.0),
-        )
-    });
-    let symptom_us = run.result.first_symptom_us();
-    let mut counted = Vec::from_iter(examples(run, symptom_us).map(|example| Counted {
-        failing: count(&failing, &example),
-        passing: count(&passing, &example),
-        example,
-    }));
-    counted.sort_by(|one, other| other.score().total_cmp(&one.score()));
-    let first_fault_us = run.result.first_fault_us();
-    let requirable = counted.iter().filter(|it| {
-        share(it.failing) == 1.0
-            && (first_fault_us..symptom_us).contains(&it.example.at_us)
-            && (it.example.concerns_data || it.passing[0] < it.passing[1].max(1))
-    });
-    let shared = requirable.clone().filter(|it| {
-        it.example.concerns_data
-            && it.failing[1] >= Explanation::MIN_COMPARED
-            && !it.is_distinctive()
-    });
-    let shared_events = shared
-        .take(MAX_SHARED)
-        .map(|it| it.event(symptom_us))
-        .collect();
-    let patterns = requirable.filter_map(|it| Some((it, it.example.pattern.as_ref()?)));
-    // A line survives a refactoring, and needs no simulation.
-    let best = patterns.min_by_key(|(it, _)| {
-        (
-            !it.is_distinctive(),
-            it.example.source != EventSource::Output,
-            !it.example.concerns_data,
-        )
-    });
-    Explanation {
-        compared: [failing.len() as u32, passing.len() as u32],
-        passing_without_faults: passing.iter().filter(|it| !is_disturbed(it)).count() as u32,
-        event_to_require: best
-            .map(|(it, pattern)| format!("{{{}: {}}}", it.example.source.key(), quoted(pattern))),
-        events: select(counted, symptom_us),
-        shared_events,
-        ..Explanation::default()
+            .filter(|sample| is_disturbed(sample, plan) == has_disturbed);
+        nearest.map(|sample| sample.plan.clone()).collect()
     }
-}
 
-fn count(samples: &[&Sample], event: &Occurrence) -> [u32; 2] {
-    let observers = samples
-        .iter()
-        .filter(|it| it.has_files || !event.source.is_file());
-    observers.fold([0, 0], |[hits, runs], it| {
-        [hits + u32::from(it.events.contains(&event.key)), runs + 1]
-    })
+    fn count(&self, example: Occurrence) -> Counted {
+        let count = |samples: &[&Sample]| {
+            let observers = samples
+                .iter()
+                .filter(|sample| sample.has_files || !example.source.is_file());
+            observers.fold([0, 0], |[hits, runs], sample| {
+                [
+                    hits + u32::from(sample.events.contains(&example.key)),
+                    runs + 1,
+                ]
+            })
+        };
+        Counted {
+            failing: count(&self.failing),
+            passing: count(&self.passing),
+            example,
+        }
+    }
+
+    /// The events of `run`, the most distinctive first.
+    fn ranked(&self, run: &SavedRun) -> Vec<Counted> {
+        let examples = examples(run, run.result.first_symptom_us());
+        let mut counted = Vec::from_iter(examples.map(|example| self.count(example)));
+        counted.sort_by(|one, other| other.score().total_cmp(&one.score()));
+        counted
+    }
+
+    /// The best few events of each source that are typical of the failing runs.
+    pub fn leads(&self, run: &SavedRun) -> Vec<Occurrence> {
+        let (mut lines, mut functions, mut files, mut later) =
+            (MAX_LINES, MAX_FUNCTIONS, MAX_FILES, MAX_LATER);
+        let symptom_us = run.result.first_symptom_us();
+        let typical = self.ranked(run).into_iter().filter(Counted::is_typical);
+        let leads = typical.map(|counted| counted.example).filter(|lead| {
+            let room = match lead.source {
+                _ if lead.at_us > symptom_us => &mut later,
+                EventSource::Function => &mut functions,
+                EventSource::File(_) => &mut files,
+                EventSource::Output | EventSource::Assertion => &mut lines,
+            };
+            std::mem::replace(room, room.saturating_sub(1)) > 0
+        });
+        leads.collect()
+    }
+
+    /// The leads that these runs confirm, in time order. Few runs can confirm only few leads, so only the first are then tested.
+    fn confirm(&self, mut leads: Vec<Occurrence>) -> Vec<Counted> {
+        let [failing, passing] = self.sizes();
+        leads.truncate((SIGNIFICANCE / p_value([failing; 2], [0, passing])) as usize);
+        let level = SIGNIFICANCE / leads.len() as f64;
+        let mut confirmed = Vec::from_iter(leads.into_iter().map(|lead| self.count(lead)));
+        confirmed.retain(|lead| {
+            lead.failing[1].min(lead.passing[1]) >= Explanation::MIN_COMPARED
+                && lead.is_typical()
+                && p_value(lead.failing, lead.passing) <= level
+        });
+        confirmed.sort_by_key(|lead| lead.example.at_us);
+        confirmed
+    }
+
+    fn sizes(&self) -> [u32; 2] {
+        [&self.failing, &self.passing].map(|samples| samples.len() as u32)
+    }
+
+    /// The parts of an explanation that come from the events of `run`. These groups have all runs, and the `fresh` ones those that
+    /// did not select the leads.
+    pub fn explain(&self, run: &SavedRun, leads: Vec<Occurrence>, fresh: &Groups) -> Explanation {
+        let (first_fault_us, symptom_us) =
+            (run.result.first_fault_us(), run.result.first_symptom_us());
+        let compared = if leads.is_empty() { self } else { fresh };
+        let confirmed = fresh.confirm(leads);
+        let is_confirmed = |event: &Counted| {
+            confirmed
+                .iter()
+                .any(|lead| lead.example.key == event.example.key)
+        };
+        let ranked = self.ranked(run);
+        let requirable = ranked.iter().filter(|event| {
+            share(event.failing) == 1.0
+                && (first_fault_us..symptom_us).contains(&event.example.at_us)
+                && (event.example.concerns_data || event.passing[0] < event.passing[1].max(1))
+        });
+        let shared = requirable.clone().filter(|event| {
+            event.example.concerns_data
+                && event.failing[1] >= Explanation::MIN_COMPARED
+                && !is_confirmed(event)
+        });
+        let shared_events = shared
+            .take(MAX_SHARED)
+            .map(|event| event.event(symptom_us))
+            .collect();
+        let patterns =
+            requirable.filter_map(|event| Some((event, event.example.pattern.as_ref()?)));
+        // A line survives a refactoring, and needs no simulation.
+        let best = patterns.min_by_key(|(event, _)| {
+            (
+                !is_confirmed(event),
+                event.example.source != EventSource::Output,
+                !event.example.concerns_data,
+            )
+        });
+        let undisturbed = compared
+            .passing
+            .iter()
+            .filter(|sample| !is_disturbed(sample, run.plan));
+        Explanation {
+            compared: compared.sizes(),
+            passing_without_faults: undisturbed.count() as u32,
+            event_to_require: best.map(|(event, pattern)| {
+                format!("{{{}: {}}}", event.example.source.key(), quoted(pattern))
+            }),
+            events: confirmed
+                .iter()
+                .map(|lead| lead.event(symptom_us))
+                .collect(),
+            shared_events,
+            ..Explanation::default()
+        }
+    }
 }
 
 /// One occurrence of each event: if possible before the symptom, on a server that shows it, and close to it.
@@ -171,26 +269,4 @@ fn examples(run: &SavedRun, symptom_us: u64) -> impl Iterator<Item = Occurrence>
         examples.entry(occurrence.key).or_insert(occurrence);
     }
     examples.into_values()
-}
-
-/// The best few of each source, in time order.
-fn select(ranked: Vec<Counted>, symptom_us: u64) -> Vec<ContrastEvent> {
-    let (mut lines, mut functions, mut files, mut later) =
-        (MAX_LINES, MAX_FUNCTIONS, MAX_FILES, MAX_LATER);
-    let mut events = Vec::new();
-    for counted in ranked.into_iter().filter(Counted::is_distinctive) {
-        let event = counted.event(symptom_us);
-        let room = match counted.example.source {
-            _ if !event.precedes_damage => &mut later,
-            EventSource::Function => &mut functions,
-            EventSource::File(_) => &mut files,
-            EventSource::Output | EventSource::Assertion => &mut lines,
-        };
-        if *room > 0 {
-            *room -= 1;
-            events.push(event);
-        }
-    }
-    events.sort_by_key(|it| it.at_us);
-    events
 }

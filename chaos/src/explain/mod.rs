@@ -2,6 +2,7 @@
 //!
 //! The runs of the minimization count too. Its passing runs are near misses, since each differs from a failing plan in one respect.
 
+mod confirmation;
 mod contrast;
 mod fisher;
 mod no_return;
@@ -13,6 +14,7 @@ mod variants;
 use std::cell::RefCell;
 use std::time::Duration;
 
+use contrast::Groups;
 pub use sample::{FunctionCall, Sample, SavedRun};
 
 use crate::plan::Plan;
@@ -33,24 +35,49 @@ impl Experimenter<'_, '_> {
     pub fn explain(&mut self, original: &Plan, run: &SavedRun, rate: FailureRate) -> Explanation {
         let bisects = self.limits.is_deterministic && run.plan.stalls.is_none();
         let left = self.limits.time.saturating_sub(self.runner.now());
-        let deadline = if bisects {
-            self.limits.time - left / 2
-        } else {
-            self.limits.time
-        };
+        let deadline = self.runner.now() + left / if bisects { 3 } else { 2 };
         let experiments = self.try_variants(original, run.plan, rate, deadline);
         let point_of_no_return = bisects.then(|| self.point_of_no_return(run)).flatten();
-        let samples = self.samples.borrow();
-        let admitted = samples.iter().filter(|it| {
-            it.trace()
-                .is_none_or(|trace| self.runner.admits(&it.plan, trace))
-        });
         Explanation {
             rate: [rate.failed, rate.runs],
             experiments,
             point_of_no_return,
-            ..contrast::compare(run, admitted)
+            ..self.compare(run, rate)
         }
+    }
+
+    /// The parts of an explanation that come from the events of `run`.
+    fn compare(&mut self, run: &SavedRun, rate: FailureRate) -> Explanation {
+        let samples = self.samples;
+        let (selecting, leads, near_misses) = {
+            let samples = samples.borrow();
+            let groups = self.groups(run.plan, &samples);
+            (
+                samples.len(),
+                groups.leads(run),
+                groups.near_misses(run.plan),
+            )
+        };
+        if !leads.is_empty() {
+            self.sample_anew(run.plan, rate, &near_misses);
+        }
+        let samples = samples.borrow();
+        let fresh = self.groups(run.plan, &samples[selecting..]);
+        self.groups(run.plan, &samples).explain(run, leads, &fresh)
+    }
+
+    /// A failure counts only within the system's claim.
+    fn groups<'s>(&self, plan: &Plan, samples: &'s [Sample]) -> Groups<'s> {
+        let admitted = samples.iter().filter(|sample| {
+            sample
+                .trace()
+                .is_none_or(|trace| self.runner.admits(&sample.plan, trace))
+        });
+        Groups::new(
+            plan,
+            &Vec::from_iter(admitted),
+            self.limits.is_deterministic,
+        )
     }
 
     /// Runs the plans, and returns whether all ended by the deadline.

@@ -3,12 +3,15 @@
 use std::fs;
 use std::path::Path;
 
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
 use super::no_return::bisect;
 use super::*;
 use crate::explore::FileOperationCount;
 use crate::history::output_index::start_time_path;
 use crate::result::{CheckResult, FaultRow, Outcome, RunResult, Violation};
-use crate::shrink::flaky::{Crash, Trace, Trial};
+use crate::shrink::flaky::{Crash, Trace, Trial, reseeded};
 
 fn plan(fault: &str) -> Plan {
     let text = format!(
@@ -141,16 +144,107 @@ fn an_event_is_distinctive_only_against_enough_runs_that_could_see_it() {
     ] {
         let mut samples = Vec::from_iter((0..9).map(|_| sample(&plan, Outcome::Violated, &both)));
         samples.extend((0..passes).map(|_| sample(&plan, outcome, renamed)));
-        let events = contrast::compare(
-            &saved(&plan, &result(Outcome::Violated), &both),
-            samples.iter(),
-        )
-        .events;
+        let groups = Groups::new(&plan, &Vec::from_iter(&samples), false);
+        let result = result(Outcome::Violated);
+        let run = saved(&plan, &result, &both);
+        let events = groups.explain(&run, groups.leads(&run), &groups).events;
         assert_eq!(
             Vec::from_iter(events.iter().map(|it| (&*it.text, it.failing, it.passing))),
             expected
         );
     }
+}
+
+/// Fails with half of the seeds, and then renames `cause`. The seed also decides each of 50 unrelated renames.
+struct NoisyStore<'a> {
+    samples: &'a RefCell<Vec<Sample>>,
+}
+
+impl NoisyStore<'_> {
+    fn run(plan: &Plan) -> (Outcome, Vec<String>) {
+        let mut rng = ChaCha8Rng::seed_from_u64(plan.seed.unwrap());
+        let has_failed: bool = rng.random();
+        let noise = (0..50)
+            .filter(|_| rng.random())
+            .map(|number| format!("noise {number}"));
+        let renamed = noise
+            .chain(has_failed.then(|| "cause".to_owned()))
+            .collect();
+        (
+            if has_failed {
+                Outcome::Violated
+            } else {
+                Outcome::Holds
+            },
+            renamed,
+        )
+    }
+}
+
+impl Runner for NoisyStore<'_> {
+    fn start(&mut self, _id: usize, plan: &Plan) {
+        let (outcome, renamed) = NoisyStore::run(plan);
+        let renamed = Vec::from_iter(renamed.iter().map(String::as_str));
+        self.samples
+            .borrow_mut()
+            .push(sample(plan, outcome, &renamed));
+    }
+
+    fn wait(&mut self, _deadline: Duration) -> Option<(usize, Trial)> {
+        Some((0, Trial::Void))
+    }
+
+    fn cancel(&mut self) {}
+
+    fn now(&self) -> Duration {
+        Duration::ZERO
+    }
+}
+
+#[test]
+fn a_cause_is_named_and_noise_seldom_is() {
+    let (first, mut with_noise) = (plan("kill"), 0);
+    let plans = (0..).map(|trial| reseeded(&first, trial * 10_000));
+    for plan in plans
+        .filter(|plan| NoisyStore::run(plan).0 == Outcome::Violated)
+        .take(40)
+    {
+        let samples = &RefCell::default();
+        let mut store = NoisyStore { samples };
+        // A minimization mostly repeats one seed.
+        for offset in [0; 15].into_iter().chain(1..=10) {
+            store.start(0, &reseeded(&plan, offset));
+        }
+        let mut limits = Limits::new(Duration::from_secs(1), 2);
+        limits.is_deterministic = true;
+        let mut experimenter = Experimenter {
+            runner: &mut ClaimGuard::new(&plan, 1, &Trace::default(), &mut store),
+            samples,
+            limits: &limits,
+            progress: &mut |_| {},
+        };
+        let (result, renamed) = (result(Outcome::Violated), NoisyStore::run(&plan).1);
+        let run = saved(
+            &plan,
+            &result,
+            &Vec::from_iter(renamed.iter().map(String::as_str)),
+        );
+        let events = experimenter
+            .compare(
+                &run,
+                FailureRate {
+                    failed: 5,
+                    runs: 10,
+                },
+            )
+            .events;
+        assert!(
+            events.iter().any(|event| event.text == "cause"),
+            "{events:?}"
+        );
+        with_noise += usize::from(events.len() > 1);
+    }
+    assert!(with_noise <= 2, "{with_noise} of 40");
 }
 
 #[test]
