@@ -80,7 +80,7 @@ jobs:
 
       # All parts need the same first seed. The run number gives each night its own seeds.
       - name: Run this part
-        run: paxosctl run plans/*.yaml --regression 20 --runs "$RUNS" --seed "$((GITHUB_RUN_NUMBER * RUNS))" --shard "$SHARD/$SHARDS" --out "parts/$SHARD"
+        run: paxosctl run plans --regression 20 --runs "$RUNS" --seed "$((GITHUB_RUN_NUMBER * RUNS))" --shard "$SHARD/$SHARDS" --out "parts/$SHARD"
 
       # upload-artifact refuses file names with a colon, which servers may create.
       - name: Archive the runs

@@ -67,7 +67,7 @@ jobs:
 
       # Each kept finding runs up to 20 times. paxosctl writes the job summary and the annotations itself.
       - name: Run the plans
-        run: paxosctl run plans/*.yaml --regression 20 --out runs --report table --report junit=reports/junit.xml --report html=reports/index.html
+        run: paxosctl run plans --regression 20 --out runs --report table --report junit=reports/junit.xml --report html=reports/index.html
 
       # upload-artifact refuses file names with a colon, which servers may create.
       - name: Archive the runs

@@ -62,7 +62,7 @@ plans:
     - if: $CI_PIPELINE_SOURCE != "schedule"
   script:
     # Each kept finding runs up to 20 times.
-    - paxosctl run plans/*.yaml --regression 20 --out runs --report table --report junit=reports/junit.xml --report html=reports/index.html
+    - paxosctl run plans --regression 20 --out runs --report table --report junit=reports/junit.xml --report html=reports/index.html
   artifacts:
     when: always
     paths: [reports, runs]
@@ -76,7 +76,7 @@ shard:
   parallel: 4
   script:
     # All parts need the same first seed. The pipeline number gives each pipeline its own seeds.
-    - paxosctl run plans/*.yaml --regression 20 --runs "$RUNS" --seed "$((CI_PIPELINE_IID * RUNS))" --shard auto --out parts
+    - paxosctl run plans --regression 20 --runs "$RUNS" --seed "$((CI_PIPELINE_IID * RUNS))" --shard auto --out parts
   artifacts:
     when: always
     paths: [parts]

@@ -21,7 +21,7 @@ const NOT_RUN: &[&str] = &[
     "selftest",
     "shrink",
     "keep",
-    "run plans/",
+    "run plans",
     "explore",
     "logs",
     "run five",

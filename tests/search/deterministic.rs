@@ -5,6 +5,7 @@ mod cancellation;
 mod elsewhere;
 mod explanations;
 mod failpoints;
+mod functions;
 mod group_commit;
 mod http_probes;
 mod introspection;

@@ -4,6 +4,8 @@ use crate::wilson::wilson;
 
 /// The accepted probability that all runs pass although the bug is present.
 const MISS_CHANCE: f64 = 0.05;
+/// The same for a test that gets only the runs of the CI files.
+const CI_MISS_CHANCE: f64 = 0.1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Regression {
@@ -13,6 +15,15 @@ pub struct Regression {
 
 impl Regression {
     pub(super) const MAX_RUNS: u32 = 100_000;
+    /// The value of `--regression` in the files of docs/ci.
+    pub const CI_RUNS: u32 = 20;
+
+    /// Whether the runs of a CI job miss the bug at most one time in ten, at the lower confidence bound of its rate.
+    pub fn is_reliable(failed: u32, runs: u32) -> bool {
+        failed > 0
+            && (1.0 - wilson(failed as usize, runs as usize).0).powf(Regression::CI_RUNS.into())
+                <= CI_MISS_CHANCE
+    }
 
     /// The runs that show a bug with 95 % probability, at the lower confidence bound of its rate. `None` without a failure.
     pub fn runs_for(failed: u32, runs: u32) -> Option<u32> {

@@ -17,6 +17,9 @@ const MAX_LINES: usize = 10;
 const MAX_LINE_CHARS: usize = 500;
 const MAX_SEEDS: usize = 10;
 
+/// The severity of an annotation that is no error.
+const WARNING: u8 = 3;
+
 /// An annotation on a plan's line for a check that failed in one or more runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Annotation {
@@ -54,8 +57,8 @@ impl Annotation {
 }
 
 impl RunResult {
-    /// One annotation per failed or inconclusive check, or one for the whole run if no check is to blame; none for a run
-    /// that passed. `file` is the plan's path in the repository.
+    /// One annotation per failed or inconclusive check, or one for the whole run if no check is to blame. A run
+    /// that passed has at most a warning. `file` is the plan's path in the repository.
     pub fn annotations(&self, plan: &Plan, file: &str) -> Vec<Annotation> {
         let mark = |rank, line, label: &str, message: &str| Annotation {
             rank,
@@ -67,7 +70,10 @@ impl RunResult {
             seeds: vec![self.seed],
         };
         if self.passed() {
-            return Vec::new();
+            let warning = self.shortfall_warning();
+            return Vec::from_iter(
+                warning.map(|text| mark((WARNING, 0), 1, "too few runs", &text)),
+            );
         }
         let violated = self.damages().into_iter().map(|(check, _)| (0, check));
         let violated = violated.filter(|(_, check)| !self.accepts_violation(&check.property));
@@ -96,7 +102,7 @@ impl RunResult {
     }
 }
 
-/// Returns the `::error …` lines for all runs of a step, with violations first and duplicates merged, and the number
+/// Returns the `::error` and `::warning` lines for all runs of a step, with violations first and duplicates merged, and the number
 /// omitted because of GitHub's limit.
 pub fn workflow_commands(marks: impl IntoIterator<Item = Annotation>) -> (Vec<String>, usize) {
     let mut distinct: Vec<Annotation> = Vec::new();
@@ -115,7 +121,7 @@ pub fn workflow_commands(marks: impl IntoIterator<Item = Annotation>) -> (Vec<St
     distinct.order_by(|mark| mark.rank);
     let omitted = distinct.len().saturating_sub(MAX_ANNOTATIONS);
     distinct.truncate(MAX_ANNOTATIONS);
-    (distinct.iter().map(error_command).collect(), omitted)
+    (distinct.iter().map(workflow_command).collect(), omitted)
 }
 
 /// The plan line that a check refers to: the fault that had no effect, or the expectation.
@@ -157,7 +163,7 @@ fn expectation_line(source: &str, property: &str) -> Option<usize> {
 }
 
 /// <https://docs.github.com/actions/reference/workflow-commands-for-github-actions>
-fn error_command(mark: &Annotation) -> String {
+fn workflow_command(mark: &Annotation) -> String {
     let property = |text: &str| {
         escape_data(&sanitize(text))
             .replace(':', "%3A")
@@ -182,7 +188,12 @@ fn error_command(mark: &Annotation) -> String {
         ));
     }
     format!(
-        "::error file={},line={},title={}::{}",
+        "::{} file={},line={},title={}::{}",
+        if mark.rank.0 == WARNING {
+            "warning"
+        } else {
+            "error"
+        },
         property(&mark.file),
         mark.line,
         property(&mark.title),
@@ -212,7 +223,7 @@ mod tests {
             seeds: vec![7],
         };
         assert_eq!(
-            error_command(&mark),
+            workflow_command(&mark),
             "::error file=plans/a%2Cb%3Ac.yaml,line=3,title=100%25\\n%3A%3Aerror%3A%3Ax%3A y::50%25%0A\
              ::error::no, really%0Arun again: run %250A"
         );

@@ -190,9 +190,17 @@ fn suite(result: &RunResult, class: &str) -> Suite {
             .iter()
             .map(|panic| ("panic", panic.to_string())),
     );
+    properties.extend(
+        result
+            .shortfall_warning()
+            .map(|warning| ("shortfall", warning)),
+    );
     let mut suite = Suite::new(&result.plan, result.duration_us, properties);
     // The seed appears here, not in the names of cases.
-    let note = changed_timing(result).map_or_else(String::new, |it| it + "\n");
+    let notes = changed_timing(result)
+        .into_iter()
+        .chain(result.shortfall_warning());
+    let note = String::from_iter(notes.map(|note| note + "\n"));
     let footer = format!("{note}run again: {}", result.command);
     // A failure of the whole run belongs to no check, and must not look like a pass.
     let inconclusive_unless = |outcome: Outcome| {

@@ -150,7 +150,10 @@ fn series_markdown(results: &[RunResult], max_bytes: usize) -> String {
     }
     let mut delayed = DelayedPasses::default();
     results.iter().for_each(|it| delayed.add(it));
-    if let Some(note) = delayed.note() {
+    for note in RunResult::shortfall_warnings(results)
+        .into_iter()
+        .chain(delayed.note())
+    {
         page.add(&format!("{}\n\n", escaped(&note)));
     }
     let mut groups = FailureGroups::default();

@@ -34,6 +34,7 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
         events(result),
         uncompared_replicas(result),
         changed_timing(result),
+        result.shortfall_warning(),
     ];
     let simulation = result
         .simulation

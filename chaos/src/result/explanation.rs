@@ -13,6 +13,9 @@ pub struct Explanation {
     pub check: String,
     /// The checksum of `shrunk.yaml` as it was saved.
     pub plan_crc32c: u32,
+    /// A checksum of the servers' programs at that time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub programs_crc32c: Option<u32>,
     /// The failures and the runs of the plan with other seeds.
     pub rate: [u32; 2],
     /// The reason for which some run of the plan was inconclusive, as it may also be on a corrected system.

@@ -12,6 +12,7 @@ mod loss;
 mod model;
 mod panic;
 mod reason;
+mod shortfall;
 mod signature;
 mod simulation;
 mod stack;
@@ -41,6 +42,7 @@ pub use model::{
 pub use panic::{PanicRow, PanicTally};
 pub(crate) use reason::EXAMPLE;
 pub use reason::Reason;
+pub use shortfall::Shortfall;
 pub use signature::FailureSignature;
 pub use simulation::{Replay, Simulation, SimulationGap, Throttling};
 pub use stack::{SourceLocation, Stack};

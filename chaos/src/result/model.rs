@@ -120,6 +120,9 @@ pub struct RunResult {
     /// The seed and the reason of each inconclusive run that this one replaced under `--regression`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced_runs: Vec<String>,
+    /// Present if the plan is a regression test, and its command makes fewer runs than it needs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shortfall: Option<super::Shortfall>,
     /// Describes the longest delay of a planned fault, or else of traffic, if that is notable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "String"))]
@@ -533,6 +536,7 @@ impl RunResult {
             key_events: Vec::new(),
             explanation: None,
             replaced_runs: Vec::new(),
+            shortfall: None,
             longest_delay: None,
             panics: Vec::new(),
             notes: Vec::new(),

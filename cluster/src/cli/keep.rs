@@ -17,7 +17,7 @@ pub struct KeepArgs {
     /// The directory to save the plan in
     #[arg(long, value_name = "DIR", default_value = "plans")]
     pub into: PathBuf,
-    /// Measure the failure rate again, with N seeds; the bug must still be present
+    /// Measure the failure rate with N seeds at a time, instead of 10; the bug must still be present
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub runs: Option<u32>,
 }

@@ -13,7 +13,7 @@ use super::{ProgressKind, Report};
 
 #[derive(Debug, Args)]
 pub struct RunArgs {
-    /// Plan files, or names of built-in plans (see `paxosctl plan list`)
+    /// Plan files, directories of them, or names of built-in plans (see `paxosctl plan list`)
     #[arg(required = true, value_name = "PLAN", value_parser = PlanParser, hide_possible_values = true)]
     pub plans: Vec<PathBuf>,
     /// Random seed [default: the plan's seed, or a new one]

@@ -1,6 +1,6 @@
 //! `keep`: saves a minimized plan in the user's project, as a regression test.
 
-mod rate;
+mod measurement;
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -13,20 +13,21 @@ use paxosctl_engine::report::{Exploration, wrap_text};
 use paxosctl_engine::result::{Explanation, RunResult};
 use paxosctl_engine::shrink::flaky::SMALL;
 use paxosctl_engine::shrink::{FailureRate, target_check};
+use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::{count, sanitize};
 
-use super::explore;
-use super::shrink::{MinimizeOptions, SHRUNK_FILE, measure_rate, saved_result};
+use super::shrink::{
+    Measured, MinimizeOptions, Reference, SHRUNK_FILE, programs_checksum, saved_result,
+};
+use super::{check_run, explore};
 use crate::program::cli::KeepArgs;
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::{note, print, width};
-use crate::program::plans;
 use crate::program::state::RunDir;
-use rate::{DEFAULT_RUNS, Estimate};
+use crate::program::{plans, redact};
+use measurement::{Bench, DEFAULT_RUNS, Test};
 
-/// The value of `--regression` in the files of docs/ci.
-const CI_RUNS: u32 = 20;
 const COMMENT_WIDTH: usize = 120;
 
 pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
@@ -36,16 +37,16 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
     );
     check_destination(&path, &args.into, &run)?;
     let shrunk = plans::load(&run.path().join(SHRUNK_FILE)).map_err(Failure::invalid_plan)?;
-    let result = RunResult::saved_in(&run.path().join(Explanation::RUN_DIR))
-        .map_or_else(|| saved_result(&run), Ok)?;
+    let failing = RunDir::open(&run.path().join(Explanation::RUN_DIR));
+    let failing = failing.as_ref().unwrap_or(&run);
+    let result = saved_result(failing)?;
     let explanation = result.explanation.as_ref();
     let check = explanation
         .map(|it| it.check.as_str())
         .or(target_check(&result, &shrunk))
         .ok_or_else(|| Failure::Usage(format!("{} is not a violated run", shown(run.path()))))?;
-    let body = test_plan(&shrunk, &args.name);
     fs::create_dir_all(&args.into).map_err(|error| Failure::file("create", &args.into, error))?;
-    let kept = plan::parse(&path, &body).map_err(|errors| {
+    let kept = plan::parse(&path, &test_plan(&shrunk, &args.name)).map_err(|errors| {
         note(&format!(
             "the plan would not work in {}; keep it in a checkout that has its system description",
             shown(&args.into)
@@ -53,36 +54,47 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         Failure::invalid_plan(errors)
     })?;
     plans::warn_about_checkout(&kept);
+    kept.system
+        .description()
+        .into_iter()
+        .for_each(redact::warn_about_literals);
 
     let explanation =
         explanation.filter(|it| it.plan_crc32c == crc32c::crc32c(shrunk.source.as_bytes()));
-    let known = explanation
+    let may_be_fixed = |explanation: &&Explanation| {
+        explanation.programs_crc32c.is_none()
+            || explanation.programs_crc32c != programs_checksum(&shrunk)
+    };
+    let earlier_rate = explanation
+        .filter(may_be_fixed)
         .map(|it| it.rate)
-        .filter(|[failed, runs]| runs >= failed.max(&1))
+        .filter(|[failed, runs]| runs >= failed.max(&1) && args.runs.is_none())
         .map(|[failed, runs]| FailureRate { failed, runs });
-    let estimate = estimate(&shrunk, &result, check, known, args.runs)?;
-    let FailureRate { failed, runs } = estimate.rate();
-    let needed = Regression::runs_for(failed, runs);
+    let interrupt = Interrupt::install()?;
+    let reference = Reference {
+        plan: &check_run::saved_plan(failing)?,
+        result: &result,
+        stop: &|| interrupt.is_set(),
+    };
+    let trace = reference.trace(&options(result.world, check));
+    let mut bench = Bench {
+        measure: &|plan, mode, offsets| {
+            let measured = measure(&reference, check, plan, mode, offsets);
+            interrupt.check().and(measured)
+        },
+        batch: args.runs.unwrap_or(DEFAULT_RUNS),
+        trace: trace.unwrap_or_default(),
+        earlier_rate,
+    };
+    let best = bench.best_test(shrunk.clone(), result.world)?;
     let test = Regression {
-        runs: needed.unwrap_or(CI_RUNS),
-        is_simulated: result.world.is_virtual(),
+        runs: Regression::runs_for(best.rate.failed, best.rate.runs).unwrap_or(Regression::CI_RUNS),
+        is_simulated: best.mode.is_virtual(),
     };
-    let (check, seeds) = (sanitize(check), count(runs.into(), "new seed"));
-    let reliability = match needed {
-        Some(needed) => format!(
-            "Violated `{check}` with {failed} of {seeds}. It takes {} to show the bug with 95 % probability.",
-            count(needed.into(), "run")
-        ),
-        None => format!(
-            "This is no reliable test: it violated `{check}` with none of {seeds}. A pass does not show that the bug is fixed."
-        ),
-    };
-    let reliability = [Some(reliability.as_str()), estimate.caveat()]
-        .into_iter()
-        .flatten();
-    let reliability = String::from_iter(
-        reliability.map(|it| wrap_text(it, 0, COMMENT_WIDTH.min(width().into()))),
-    );
+    let sentences = reliability(&best, check, test.runs).into_iter();
+    let reliability =
+        String::from_iter(sentences.map(|it| wrap_text(&it, 0, COMMENT_WIDTH.min(width().into()))));
+    let body = test_plan(&best.plan, &args.name);
     let event = explanation
         .and_then(|it| it.event_to_require.as_deref())
         .filter(|_| shrunk.system.needs_supervisor());
@@ -96,11 +108,11 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         shown(&path),
         test.runs
     ))?;
-    warn_about_weaknesses(&shrunk, explanation, test.runs);
+    warn_about_weaknesses(&shrunk, explanation);
     // Among many faults, nearly every run has one without effect.
     let rarely_passes =
         shrunk.faults.len() > SMALL && explanation.is_some_and(|it| it.inconclusive.is_some());
-    Ok(if needed.is_none() || rarely_passes {
+    Ok(if !best.is_reliable() || rarely_passes {
         Exit::Inconclusive
     } else {
         Exit::Success
@@ -129,7 +141,7 @@ fn check_destination(path: &Path, dir: &Path, run: &RunDir) -> Result<(), Failur
     Ok(())
 }
 
-fn warn_about_weaknesses(plan: &Plan, explanation: Option<&Explanation>, runs: u32) {
+fn warn_about_weaknesses(plan: &Plan, explanation: Option<&Explanation>) {
     let warn = |text: String| note(&format!("warning: {}", sanitize(&text)));
     if plan.faults.len() > SMALL {
         warn(format!(
@@ -140,11 +152,6 @@ fn warn_about_weaknesses(plan: &Plan, explanation: Option<&Explanation>, runs: u
     if let Some(reason) = explanation.and_then(|it| it.inconclusive.as_ref()) {
         warn(format!(
             "on a corrected system it may be inconclusive: {reason}"
-        ));
-    }
-    if runs > CI_RUNS {
-        warn(format!(
-            "the CI files stop after {CI_RUNS} runs; raise their --regression, narrow the estimate with `keep --runs`, or `shrink` for longer"
         ));
     }
 }
@@ -243,42 +250,66 @@ fn test_plan(shrunk: &Plan, name: &str) -> String {
     Project::of(shrunk).map_or(test.source.clone(), |project| project.portable(&test))
 }
 
-/// `known` is the rate of the minimization, and `runs` the value of `--runs`.
-fn estimate(
-    plan: &Plan,
-    result: &RunResult,
-    check: &str,
-    known: Option<FailureRate>,
-    runs: Option<u32>,
-) -> Result<Estimate, Failure> {
-    let interrupt = Interrupt::install()?;
-    let defaults = MinimizeOptions::for_mode(result.world);
-    let measure = |offsets: Range<u32>, jobs| {
-        note(&format!(
-            "running the plan with {}, {jobs} at a time",
-            count(offsets.len() as u64, "seed")
+/// The sentences that say how far a test can be trusted. It takes `needed` runs.
+fn reliability(test: &Test, check: &str, needed: u32) -> Vec<String> {
+    let FailureRate { failed, runs } = test.rate;
+    let rate = format!(
+        "`{}` with {failed} of {}",
+        sanitize(check),
+        count(runs.into(), "new seed")
+    );
+    let takes = format!(
+        "It takes {} to show the bug with 95 % probability.",
+        count(needed.into(), "run")
+    );
+    let mut sentences = vec![match failed {
+        0 => format!(
+            "This is no reliable test: it violated {rate}. A pass does not show that the bug is fixed."
+        ),
+        _ if test.is_reliable() => format!("Violated {rate}. {takes}"),
+        _ => format!(
+            "This is no reliable test: it violated {rate}. {takes} The CI files stop after {}; raise their --regression, or `shrink` for longer.",
+            Regression::CI_RUNS
+        ),
+    }];
+    if !test.changes.is_empty() {
+        sentences.push(format!(
+            "Unlike the minimized plan, it has {}.",
+            test.changes.join(", ")
         ));
-        let options = MinimizeOptions {
-            time: Duration::MAX,
-            check: Some(check.to_owned()),
-            jobs,
-            ..defaults.clone()
-        };
-        let rate = measure_rate(plan, result, offsets, &options, &|| interrupt.is_set());
-        interrupt.check()?;
-        Ok(rate?.unwrap_or(FailureRate { failed: 0, runs: 0 }))
-    };
-    let is_simulated = result.world.is_virtual();
-    let estimate = match known.filter(|_| runs.is_none()) {
-        Some(rate) if is_simulated => Estimate::Representative(rate),
-        Some(rate) => Estimate::in_real_time(rate, defaults.jobs, measure)?,
-        None => {
-            let jobs = if is_simulated { defaults.jobs } else { 1 };
-            Estimate::Representative(measure(1..runs.unwrap_or(DEFAULT_RUNS) + 1, jobs)?)
-        }
-    };
-    match estimate.rate().runs {
-        0 => Err(rate::undecided()),
-        _ => Ok(estimate),
     }
+    if test.is_unconfirmed {
+        sentences.push(
+            "It no longer fails, and the program may have changed, so this rate is from the minimization, whose load may have raised it. \
+             To measure it, keep the plan while the bug is present."
+                .to_owned(),
+        );
+    }
+    sentences
+}
+
+/// The conditions of CI: only simulations run concurrently.
+fn options(mode: ExecutionMode, check: &str) -> MinimizeOptions {
+    let defaults = MinimizeOptions::for_mode(mode);
+    MinimizeOptions {
+        time: Duration::MAX,
+        check: Some(check.to_owned()),
+        jobs: if mode.is_virtual() { defaults.jobs } else { 1 },
+        ..defaults
+    }
+}
+
+fn measure(
+    reference: &Reference,
+    check: &str,
+    plan: &Plan,
+    mode: ExecutionMode,
+    offsets: Range<u32>,
+) -> Result<Measured, Failure> {
+    note(&format!(
+        "running the plan with {}",
+        count(offsets.len() as u64, "seed")
+    ));
+    let measured = reference.measure(plan, mode, offsets, &options(mode, check))?;
+    measured.ok_or_else(|| Failure::Usage("the saved run does not show the violation".to_owned()))
 }

@@ -3,6 +3,7 @@
 mod archive;
 mod outcome;
 mod processes;
+mod rate;
 mod runner;
 
 use std::path::{Path, PathBuf};
@@ -21,7 +22,8 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::{note, print};
 use crate::program::state::RunDir;
-pub(super) use processes::{MinimizeOptions, measure_rate, minimize_run, sample_rate};
+pub(super) use processes::{MinimizeOptions, minimize_run, without_traffic_minimums};
+pub(super) use rate::{Measured, Reference, programs_checksum, sample_rate};
 
 /// File name of the shrunk plan in the run directory.
 pub(super) const SHRUNK_FILE: &str = "shrunk.yaml";

@@ -103,3 +103,33 @@ fn a_failure_is_explained_and_kept_as_a_test() {
             .contains("no reliable test")
     );
 }
+
+#[apply(slow!)]
+fn every_report_says_that_a_test_got_too_few_runs() {
+    let workdir = build("");
+    fs::create_dir_all(workdir.path().join("plans/races")).expect("a directory");
+    let plan = "version: 1\nsystem: ../../ids.yaml\ntraffic: [{at: 0s, for: 1s, load: {clients: 1, rate: 20/s}}]\n\
+                regression: {runs: 167, sim: true}\n";
+    workdir.write_file("plans/races/rare.yml", plan);
+    let command = "GITHUB_ACTIONS=true GITHUB_STEP_SUMMARY=summary paxosctl run plans --regression 2 --out runs --seed 1 --shard 1/1 \
+        --report junit=junit --report html=html --report markdown=markdown --report table=table --report json=json >log 2>errors \
+        && paxosctl report merge runs --report markdown >merged";
+    assert!(workdir.shell(command).status().expect("a shell").success());
+    for file in [
+        "summary", "junit", "html", "markdown", "table", "log", "merged",
+    ] {
+        let text = read(&workdir, ".", file);
+        assert!(
+            text.contains("2 of the 167 runs that it needs"),
+            "{file}: {text}"
+        );
+    }
+    assert_eq!(
+        read(&workdir, ".", "errors")
+            .matches("::warning file=")
+            .count(),
+        1
+    );
+    let json: Json = serde_json::from_str(&read(&workdir, ".", "json")).expect("JSON");
+    assert_eq!(json["runs"][0]["shortfall"]["needed"], 167);
+}

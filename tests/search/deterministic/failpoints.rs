@@ -30,11 +30,11 @@ pub(super) fn build(flags: &str) -> Workdir {
     workdir
 }
 
-fn write_plan(workdir: &Workdir, rest: &str) {
+pub(super) fn write_plan(workdir: &Workdir, rest: &str) {
     workdir.write_file("plan.yaml", &format!("version: 1\nsystem: ids.yaml\ntraffic: [{{at: 0s, for: 1s, load: {{clients: 3, rate: 30/s}}}}]\n{rest}\n"));
 }
 
-fn stall(when: &str) -> String {
+pub(super) fn stall(when: &str) -> String {
     format!("faults: [{{when: {{{when}, nth: 3}}, stall: trigger(), for: 200ms}}]")
 }
 

@@ -23,6 +23,7 @@ pub fn html_index<'a>(runs: impl IntoIterator<Item = (&'a RunResult, &'a str)>) 
             HtmlCell::text(result.seed.to_string()),
             HtmlCell::text(
                 reason
+                    .or_else(|| result.shortfall_warning())
                     .or_else(|| changed_timing(result))
                     .unwrap_or_default(),
             ),

@@ -22,6 +22,7 @@ mod repeat;
 mod rewrite;
 mod search;
 mod signature;
+mod strengthen;
 #[cfg(test)]
 mod tests;
 mod trace;
@@ -35,6 +36,7 @@ pub(crate) use milder::Crash;
 pub use reliable::reduce_reliable;
 pub(crate) use rewrite::{whole_millis, with_faults};
 pub use signature::Signature;
+pub use strengthen::{with_more_firings, with_more_load, without_ordinals};
 pub use trace::Trace;
 
 use super::{FailureRate, StopReason};

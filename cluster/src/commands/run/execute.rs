@@ -203,7 +203,11 @@ impl Runner<'_> {
                 ));
                 run = next;
             } else {
-                return (plan, done.and_then(|it| reseed::record(it, replaced)));
+                let shortfall = self.request.runs.shortfall(planned);
+                return (
+                    plan,
+                    done.and_then(|it| reseed::record(it, replaced, shortfall)),
+                );
             }
         }
     }
@@ -458,10 +462,6 @@ impl<'a> Reporter<'a> {
         lines += &summary::saved_location(results);
         let tallies = PassCounts::from_results(results, notes);
         lines += &pass_counts::format_rates(&tallies, usize::from(width()));
-
-        if not_run == 0 {
-            lines += &request.runs.shortfalls(results);
-        }
         request.reports.show_summary(&lines);
         if not_run > 0 {
             let planned = results.len() + not_run;

@@ -1,10 +1,9 @@
 //! The run matrix of a command: plans, execution modes and seeds, in order.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::{RunResult, Verdict};
+use paxosctl_engine::result::Shortfall;
 use paxosctl_engine::schedule;
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;
@@ -97,25 +96,12 @@ impl RunMatrix {
         self.count() > 1 || self.shard.is_some()
     }
 
-    /// A line for each regression test that showed no violation in fewer runs than it needs. `results` are in the order of the runs.
-    pub(super) fn shortfalls(&self, results: &[RunResult]) -> String {
-        let violated = results
-            .iter()
-            .enumerate()
-            .filter(|(_, it)| it.verdict == Verdict::Violated);
-        let violated = BTreeSet::from_iter(violated.map(|(index, _)| self.get(index).label));
-        let line = |same: &[PlannedRun]| {
-            let runs = same.len() as u64 * self.runs_per_plan?;
-            let needed = same[0].written.regression?.runs;
-            let name = sanitize(&same[0].label);
-            let warning =
-                format!("warning: {name} got {runs} of the {needed} runs that it needs\n");
-            (runs < needed.into() && !violated.contains(&same[0].label)).then_some(warning)
-        };
-        self.firsts
-            .chunk_by(|one, next| one.label == next.label)
-            .filter_map(line)
-            .collect()
+    /// Present if the run's plan is a regression test that needs more runs than the whole series gives it.
+    pub(super) fn shortfall(&self, run: &PlannedRun) -> Option<Shortfall> {
+        let needed = run.written.regression?.runs.into();
+        let entries = self.firsts.iter().filter(|first| first.label == run.label);
+        let runs = entries.count() as u64 * self.runs_per_plan?;
+        (runs < needed && run.original.is_none()).then_some(Shortfall { runs, needed })
     }
 
     /// Number of runs to execute.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use paxosctl_engine::report::{DelayedPasses, describe_repeats, wrap_text};
-use paxosctl_engine::result::{PanicTally, Reason, RunResult, Verdict};
+use paxosctl_engine::result::{PanicTally, Reason, RunResult, Shortfall, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_engine::wilson;
 use paxosctl_text::{count, sanitize};
@@ -30,6 +30,8 @@ pub struct PassCounts {
     delayed_passes: DelayedPasses,
     #[serde(default, skip_serializing_if = "PanicTally::is_empty")]
     panics: PanicTally,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    shortfall: Option<Shortfall>,
 }
 
 /// A run that did not pass.
@@ -94,6 +96,7 @@ impl PassCounts {
                 .extend_from_slice(&result.replaced_runs);
             counts.delayed_passes.add(result);
             counts.panics.add(result);
+            counts.shortfall = counts.shortfall.or(result.shortfall);
             match result.effective_verdict() {
                 Verdict::Pass => counts.passed += 1,
                 verdict => counts.failed.push(FailedRun {
@@ -124,6 +127,7 @@ impl PassCounts {
             known.replaced_runs.extend(counts.replaced_runs);
             known.delayed_passes.merge(counts.delayed_passes);
             known.panics.merge(counts.panics);
+            known.shortfall = known.shortfall.or(counts.shortfall);
             for mut run in counts.failed {
                 // A run that repeats an earlier one joins that run's group.
                 let is_similar = |first: &&FailedRun| match run.earlier {
@@ -153,6 +157,7 @@ impl PassCounts {
                 replaced_runs: Vec::new(),
                 delayed_passes: DelayedPasses::default(),
                 panics: PanicTally::default(),
+                shortfall: None,
             });
             all.len() - 1
         });
@@ -187,6 +192,19 @@ impl PassCounts {
             .into_iter()
             .chain(self.delayed_passes.note())
             .chain(self.panic_note())
+            .chain(self.shortfall_warning())
+    }
+
+    fn shortfall_warning(&self) -> Option<String> {
+        let is_violated = self
+            .failed
+            .iter()
+            .any(|run| run.verdict == Verdict::Violated);
+        Some(
+            self.shortfall
+                .filter(|_| !is_violated)?
+                .warning(&self.name()),
+        )
     }
 
     fn panic_note(&self) -> Option<String> {
@@ -221,12 +239,16 @@ pub fn format_rates(all: &[PassCounts], columns: usize) -> String {
             text += &rate(counts, columns);
         }
         text += &replacements(counts, columns);
-        text.extend(counts.panic_note().map(|note| wrap_text(&note, 0, columns)));
+        let notes = [
+            counts.panic_note(),
+            counts.delayed_passes.note(),
+            counts.shortfall_warning(),
+        ];
         text.extend(
-            counts
-                .delayed_passes
-                .note()
-                .map(|it| wrap_text(&it, 0, columns)),
+            notes
+                .iter()
+                .flatten()
+                .map(|note| wrap_text(note, 0, columns)),
         );
     }
     text

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use paxosctl_engine::fault::FaultEffect;
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::{Outcome, Reason, RunResult, Verdict};
+use paxosctl_engine::result::{Outcome, Reason, RunResult, Shortfall, Verdict};
 
 use super::matrix::PlannedRun;
 use crate::program::commands::check_run::CheckedRun;
@@ -51,20 +51,21 @@ impl Reseeder {
     }
 }
 
-/// Enters the runs that a run replaced into its result, and into the saved copy.
+/// Enters the runs that a run replaced, and the shortfall of its test, into its result, and into the saved copy.
 ///
 /// # Errors
 /// The result cannot be saved.
 pub(super) fn record(
     mut checked: CheckedRun,
     replaced: Vec<String>,
+    shortfall: Option<Shortfall>,
 ) -> Result<CheckedRun, Failure> {
     let result = &mut checked.result;
-    result.replaced_runs = replaced;
+    (result.replaced_runs, result.shortfall) = (replaced, shortfall);
     if let Some(dir) = result
         .run_dir
         .as_ref()
-        .filter(|_| !result.replaced_runs.is_empty())
+        .filter(|_| !result.replaced_runs.is_empty() || shortfall.is_some())
     {
         let dir = RunDir::open_with_result(dir.as_ref())?;
         dir.save(&dir.result(), &result.json())?;

@@ -1,6 +1,7 @@
 //! Validates the arguments of `run`, and loads its plans.
 
 use std::collections::BTreeMap;
+use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
@@ -180,6 +181,7 @@ fn first_runs(args: &RunArgs, regression: Option<u32>) -> Result<Vec<PlannedRun>
         }
         firsts.push(replay(args, &open(&path)?)?);
     }
+    let paths = Vec::from_iter(paths.into_iter().flat_map(plan_files));
     for (_, loaded) in load_plans(&paths) {
         match loaded {
             Ok(mut plan_as_written) => {
@@ -269,6 +271,36 @@ fn replay(args: &RunArgs, dir: &RunDir) -> Result<PlannedRun, Failure> {
         number: 1,
         original: Some(Arc::new(original)),
     })
+}
+
+/// The YAML files in and below a directory, by name, without hidden entries and saved runs. Any other path stands for itself, and
+/// so does a directory that has none, or that has the name of a plan.
+fn plan_files(path: PathBuf) -> Vec<PathBuf> {
+    fn below(dir: &Path) -> Vec<PathBuf> {
+        let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+        let mut entries = Vec::from_iter(
+            entries.filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b".")),
+        );
+        entries.sort_by_key(DirEntry::file_name);
+        let files = entries.iter().flat_map(|entry| {
+            let path = entry.path();
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                return if RunDir::open(&path).is_ok() {
+                    Vec::new()
+                } else {
+                    below(&path)
+                };
+            }
+            let is_yaml = path
+                .extension()
+                .is_some_and(|end| end == "yaml" || end == "yml");
+            Vec::from_iter(is_yaml.then_some(path))
+        });
+        files.collect()
+    }
+    let is_plan = plans::file(&path).is_some() || plans::BuiltIn::find(&path).is_some();
+    let files = if is_plan { Vec::new() } else { below(&path) };
+    if files.is_empty() { vec![path] } else { files }
 }
 
 /// Loads the plans, and skips the system descriptions and Compose files that a pattern such as `plans/*.yaml` matches

@@ -1,7 +1,6 @@
 //! Minimizes a saved run of real processes, whose failure may repeat only sometimes.
 
 use std::num::NonZero;
-use std::ops::Range;
 use std::path::PathBuf;
 use std::thread::available_parallelism;
 use std::time::Duration;
@@ -11,12 +10,12 @@ use paxosctl_engine::plan::{self, Plan, Project, Requirement, emit};
 use paxosctl_engine::result::{Explanation, RunResult};
 use paxosctl_engine::run::image_options;
 use paxosctl_engine::schedule::expand_random;
-use paxosctl_engine::shrink::FailureRate;
-use paxosctl_engine::shrink::flaky::{self, ClaimGuard, Limits, Signature, Trial};
+use paxosctl_engine::shrink::flaky::{self, ClaimGuard, Limits, Signature};
 use paxosctl_engine::under_test::ExecutionMode;
 
 use super::archive::{self, Archive};
 use super::outcome::{Minimized, SearchOutcome};
+use super::rate::programs_checksum;
 use super::runner::{SubprocessRunner, trace};
 use super::{SHRUNK_FILE, describe_plan, saved_result};
 use crate::program::commands::check_run;
@@ -86,7 +85,7 @@ impl MinimizeOptions {
     }
 
     /// Two clusters cannot share fixed ports.
-    fn jobs_for(&self, plan: &Plan) -> usize {
+    pub(super) fn jobs_for(&self, plan: &Plan) -> usize {
         plan.cluster
             .balancer_port
             .or(plan.cluster.server_port)
@@ -107,69 +106,12 @@ impl MinimizeOptions {
         limits
     }
 
-    fn signature_in(&self, result: &RunResult) -> Option<Signature> {
+    pub(super) fn signature_in(&self, result: &RunResult) -> Option<Signature> {
         match &self.signature {
             Some(key) => Signature::with_key(result, key),
             None => Signature::new(result, self.check.as_deref()),
         }
     }
-}
-
-/// Runs the unchanged plan of a violated run once per job, with consecutive seeds. `None` unless they all end within the time.
-///
-/// # Errors
-/// The run is not saved.
-pub(in crate::program::commands) fn sample_rate(
-    dir: &RunDir,
-    options: &MinimizeOptions,
-    stop: &(dyn Fn() -> bool + Sync),
-) -> Result<Option<FailureRate>, Failure> {
-    let (plan, result) = (check_run::saved_plan(dir)?, saved_result(dir)?);
-    let plan = Plan {
-        seed: Some(result.seed),
-        ..expand_random(&plan, result.seed)
-    };
-    Ok(
-        measure_rate(&plan, &result, 0..options.jobs as u32, options, stop)
-            .ok()
-            .flatten(),
-    )
-}
-
-/// Counts the runs of a plan that fail as `result` did, at these offsets from its seed. `None` unless they all end within the time.
-/// No run counts if the system acknowledged nothing in any.
-///
-/// # Errors
-/// No run could be started.
-pub(in crate::program::commands) fn measure_rate(
-    plan: &Plan,
-    result: &RunResult,
-    offsets: Range<u32>,
-    options: &MinimizeOptions,
-    stop: &(dyn Fn() -> bool + Sync),
-) -> Result<Option<FailureRate>, Failure> {
-    let Some(signature) = options.signature_in(result) else {
-        return Ok(None);
-    };
-    let mut runner = SubprocessRunner::new(&signature, result.world, &options.work_dir, stop);
-    let plans = offsets.map(|offset| flaky::reseeded(plan, offset));
-    let Some(trials) = flaky::run_all(&mut runner, plans, options.jobs_for(plan), options.time)
-    else {
-        return Ok(None);
-    };
-    let mut rate = FailureRate { failed: 0, runs: 0 };
-    for trial in trials {
-        rate.runs += u32::from(!matches!(trial, Trial::Void));
-        rate.failed += u32::from(matches!(trial, Trial::Failed(_)));
-    }
-    if runner.unserved == rate.runs {
-        rate.runs = 0;
-    }
-    runner
-        .failure
-        .take()
-        .filter(|_| rate.runs == 0)
-        .map_or(Ok(Some(rate)), Err)
 }
 
 /// Minimizes the plan of a violated run, and saves the result in the run's directory. After `stop`, the result is the
@@ -213,6 +155,7 @@ pub(in crate::program::commands) fn minimize_run(
         }
         None => (plan, project.clone()),
     };
+    let programs_crc32c = programs_checksum(&plan);
     let mut limits = options.limits(&plan, result.world);
     let archive = Archive::default();
     let mut runner = SubprocessRunner::new(&signature, result.world, &options.work_dir, stop);
@@ -289,6 +232,7 @@ pub(in crate::program::commands) fn minimize_run(
         run.result.explanation = Some(Explanation {
             check: check.to_owned(),
             inconclusive: outcome.doubt.clone(),
+            programs_crc32c,
             plan_crc32c: crc32c::crc32c(text.as_bytes()),
             ..found
         });
@@ -312,7 +256,7 @@ pub(in crate::program::commands) fn minimize_run(
 
 /// The plan without a demand for operations around each fault. It is known to show the bug with the few that it has, so
 /// it must be able to pass on a corrected system.
-fn without_traffic_minimums(plan: Plan) -> Plan {
+pub(in crate::program::commands) fn without_traffic_minimums(plan: Plan) -> Plan {
     let mut relaxed = plan.clone();
     let traffic = &mut relaxed.expect.traffic;
     (traffic.before, traffic.during, traffic.after) = (Some(0), Some(0), Some(0));
