@@ -200,7 +200,7 @@ fn an_announced_exit_is_followed_by_a_restart() {
         (2, format!("{announce}; kill -SEGV $$"), Some("nodes-alive")),
         (1000, format!("{announce}; exit 1"), Some("settled")),
     ] {
-        let workdir = project("", 3, &format!("{RESTART}settle: 3s\n"));
+        let workdir = project("", 5, &format!("{RESTART}settle: 3s\n"));
         // Each of these restarts leaves a helper behind, which holds the lock that the next one needs.
         let script = format!(
             "#!/bin/sh\necho >> \"$1/starts\"\nexec 9> \"$1/lock\"\nflock -n 9 || exit 2\nstarts=$(wc -l < \"$1/starts\")\n\
@@ -239,11 +239,12 @@ fn run_with_exits(condition: &str, uptime: f32, faults: &str) -> Json {
 
 #[apply(slow!)]
 fn exits_by_design_must_end_with_the_faults() {
-    for (condition, faults, evidence) in [
-        ("$starts -gt 1", RESTART, "after the last fault"),
-        ("$starts = 1", "", "before any fault"),
+    for (condition, uptime, faults, evidence) in [
+        ("$starts -gt 1", 1.5, RESTART, "after the last fault"),
+        ("$starts -gt 1", 0.3, RESTART, "after the last fault"),
+        ("$starts = 1", 1.5, "", "before any fault"),
     ] {
-        let result = run_with_exits(condition, 1.5, faults);
+        let result = run_with_exits(condition, uptime, faults);
         assert_eq!(checks_with(&result, "violated"), ["settled"], "{result}");
         assert!(result.to_string().contains(evidence), "{result}");
     }
@@ -255,4 +256,13 @@ fn a_server_that_awaits_its_restart_can_be_paused() {
     let result = run_with_exits("$starts = 2", 0.2, &faults);
     assert_eq!(result["verdict"], "pass", "{result}");
     assert_eq!(result["replicas"][0]["restarts"], 2, "{result}");
+}
+
+#[apply(slow!)]
+fn a_crash_loop_that_ends_with_the_traffic_is_no_pass() {
+    let result = run_with_exits("$starts -gt 1 -a $starts -lt 5", 0.3, RESTART);
+    assert!(
+        checks_with(&result, "inconclusive").contains(&"settled"),
+        "{result}"
+    );
 }

@@ -9,6 +9,7 @@ use crate::check::Findings;
 use crate::history::{Phase, micros};
 use crate::name::server_of;
 use crate::record::AllowedExit;
+use crate::result::ReasonCode;
 
 fn by_server<'a>(context: &'a Context) -> BTreeMap<&'a str, Vec<&'a AllowedExit>> {
     let mut exits = BTreeMap::<_, Vec<_>>::new();
@@ -49,7 +50,20 @@ pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) 
                 (exit, from_us.unwrap_or(0), exit.at_us, problem)
             }
             // A system that never settled is accused already.
-            None if is_back || history.phase(Phase::Converged).is_none() => continue,
+            None if history.phase(Phase::Converged).is_none() => continue,
+            None if is_back => {
+                let after_faults = exits
+                    .iter()
+                    .filter(|exit| cause_us(exit) == cause_us(exits[exits.len() - 1]));
+                let after_faults = after_faults.filter(|exit| cause_us(exit) <= Some(exit.at_us));
+                doubt_loop(
+                    context,
+                    server,
+                    &Vec::from_iter(after_faults.map(|exit| exit.at_us)),
+                    findings,
+                );
+                continue;
+            }
             None => {
                 let problem = format!("and was not ready again within {}", time(limit_us));
                 (&exits[exits.len() - 1], last_us, history.end_us, problem)
@@ -64,6 +78,24 @@ pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) 
             );
             findings.violate_by(server, to_us, message);
         }
+    }
+}
+
+/// Requests may cause a crash loop, which then ends with the traffic. `exits_us` are the server's exits since the last heal.
+fn doubt_loop(context: &Context, server: &str, exits_us: &[u64], findings: &mut Findings) {
+    let end_us = micros(context.plan.traffic_end());
+    let under_traffic = &exits_us[..exits_us.partition_point(|at_us| *at_us <= end_us)];
+    let period_us = under_traffic.windows(2).map(|pair| pair[1] - pair[0]).max();
+    if let Some((period_us, last_us)) = period_us.zip(under_traffic.last())
+        && last_us + 2 * period_us > end_us
+    {
+        let evidence = format!(
+            "{} exited {} after the last fault, and may have stopped only because the traffic did; let the traffic last {} beyond the last heal",
+            sanitize(server),
+            count(under_traffic.len() as u64, "time"),
+            time(micros(context.plan.settle) + 2 * period_us)
+        );
+        findings.undecided(ReasonCode::EndedEarly, evidence);
     }
 }
 

@@ -19,6 +19,9 @@ use crate::program::clock::monotonic;
 /// The least time between two starts of a server that keeps exiting, as in runit.
 const MIN_START_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The least time from an exit to the restart, as in systemd. Triggers read the process's last lines meanwhile.
+const RESTART_DELAY: Duration = Duration::from_millis(100);
+
 /// The servers that have exited by design.
 #[derive(Debug, Default)]
 pub(super) struct AllowedExits {
@@ -70,7 +73,7 @@ impl ExternalBackend {
             let uptime = monotonic().saturating_sub(server.started_at);
             record.longest_uptime = record.longest_uptime.max(uptime);
         }
-        let due = server.started_at + MIN_START_INTERVAL;
+        let due = (server.started_at + MIN_START_INTERVAL).max(monotonic() + RESTART_DELAY);
         let (node, status) = (exit.node.clone(), exit.status.to_string());
         self.circumstances.allowed_exits.push(AllowedExit {
             at_us,
@@ -146,15 +149,16 @@ impl ExternalBackend {
     pub(super) fn is_watching_exits(&self, settle: Duration, deadline: Duration) -> bool {
         let (now, exits) = (self.now(), &self.allowed_exits);
         let is_watched = |(index, record): (&usize, &ExitRecord)| {
-            let name = &self.servers[*index].name;
+            let server = &self.servers[*index];
             let is_away = self.restarting.contains_key(index)
-                || exits.pending.keys().any(|node| server_of(node) == name);
-            let watch = if is_away {
-                settle
-            } else {
-                settle.min(record.longest_uptime * 2)
-            };
-            now < record.last + watch && !self.map.absent.contains(name)
+                || exits
+                    .pending
+                    .keys()
+                    .any(|node| server_of(node) == server.name);
+            let stable_at = server.started_at + MIN_START_INTERVAL.max(record.longest_uptime * 2);
+            (is_away || monotonic() < stable_at)
+                && now < record.last + settle
+                && !self.map.absent.contains(&server.name)
         };
         exits.records.values().all(|record| record.last <= deadline)
             && exits.records.iter().any(is_watched)
