@@ -137,7 +137,7 @@ fn saved_simulation_works_with_check_report_and_export() {
         .expect_code(0);
     // A corrupt byte in a saved log is detected.
     corrupt_segment(&workdir.path().join("run/nodes/s2/log/00000001.log"));
-    let output = workdir.run(&["check", "run"]);
+    let output = workdir.run(&["check", "run", "--verbose"]);
     let disks = output.stdout.lines().find(|line| line.contains(" disks "));
     assert!(
         disks.is_some_and(|line| line.contains("VIOLATED")),

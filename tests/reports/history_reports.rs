@@ -101,7 +101,12 @@ fn passing_and_inconclusive_histories_have_reports() {
         let junit = &all[3];
         assert!(junit.contains("<error type=\"inconclusive\""), "{junit}");
         for text in [&all[0], junit, &all[4], &all[5]] {
-            assert!(text.contains(expected), "{text}");
+            assert!(
+                text.replace("\n ", "")
+                    .replace("  ", " ")
+                    .contains(expected),
+                "{text}"
+            );
         }
     }
 }

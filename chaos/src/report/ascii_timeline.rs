@@ -2,6 +2,7 @@
 
 use paxosctl_judge::linearizability::{LinearizedOp, OpSummary, ViolationWindow, WindowOp};
 
+use super::document::{Blocks, plain_lines};
 use super::imported::ascii::render_ascii;
 use super::text::{count, timestamp};
 use crate::result::{OperationRow, Violation};
@@ -35,6 +36,13 @@ pub(crate) fn render_timeline(violation: &Violation, width: usize) -> Vec<String
         )
     });
     text.lines().map(str::to_owned).chain(remark).collect()
+}
+
+pub(super) fn add_timeline(out: &mut Blocks, level: usize, violation: &Violation) {
+    let violation = violation.clone();
+    out.drawing(level, None, move |width| {
+        plain_lines(&render_timeline(&violation, width).join("\n"))
+    });
 }
 
 fn to_window(rows: &[OperationRow]) -> ViolationWindow {

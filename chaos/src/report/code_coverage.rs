@@ -7,9 +7,9 @@ use std::fmt::Write;
 use paxosctl_judge::OrderBy;
 
 use super::Exploration;
+use super::document::terminal::{TerminalStyle, TerminalWriter};
 use super::stacks::short_name;
 use super::table::{ReportTable, Tone, toned_cell};
-use super::terminal::{TerminalStyle, TerminalWriter};
 use super::text::{grouped, sanitize};
 use crate::result::{
     CodeCoverage, CodeOrigin, CodeSummary, FunctionCoverage, Reached, RunResult, UnitCoverage,

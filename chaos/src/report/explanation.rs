@@ -3,15 +3,16 @@
 use std::fs;
 use std::path::Path;
 
+use super::document::{Blocks, Verbosity};
+use super::key_events;
 use super::table::{ReportTable, TableCell, Tone};
-use super::terminal::TerminalWriter;
 use super::text::{count, sanitize, timestamp, truncate};
 use crate::result::{ContrastEvent, Explanation, PointOfNoReturn, RunResult};
 
 const MAX_EVENT_CHARS: usize = 150;
 const MAX_SYMPTOMS: usize = 3;
 
-pub(super) const TITLE: &str = "What the failure needs";
+const TITLE: &str = "What the failure needs";
 
 impl Explanation {
     /// One sanitized sentence for each result, apart from the events.
@@ -94,13 +95,13 @@ impl Explanation {
         }
     }
 
-    pub(super) fn write(&self, out: &mut TerminalWriter) {
+    pub(super) fn add_to(&self, out: &mut Blocks) {
         let conclusions = self.conclusions();
         if !conclusions.is_empty() {
-            out.title(TITLE);
+            out.heading(TITLE);
         }
-        conclusions.iter().for_each(|it| out.wrapped(it, 2, 2));
-        out.sheet(&self.table());
+        out.texts(1, conclusions);
+        out.table(self.table(), false);
     }
 }
 
@@ -135,26 +136,26 @@ impl RunResult {
         self.explanation.as_ref()?.point_of_no_return?.single_us()
     }
 
-    /// The damage and an example of each violated check, beginning with the check that was minimized.
-    pub(super) fn symptoms(&self) -> Vec<(String, &str)> {
+    /// Adds the damage and an example of the violated checks, beginning with the check that was minimized; then the explanation
+    /// and the key events.
+    pub(super) fn add_diagnosis(&self, out: &mut Blocks, verbosity: Verbosity) {
         let mut damages = self.damages();
         damages.sort_by_key(|(check, _)| {
             self.explanation
                 .as_ref()
                 .is_none_or(|it| it.check != check.property)
         });
-        damages
+        for (rank, (check, damage)) in damages.iter().take(MAX_SYMPTOMS).enumerate() {
+            out.text(1, format!("{}: {}", check.property, damage.sentence()));
+            let example = check
+                .violations
+                .first()
+                .filter(|_| rank == 0 || verbosity > Verbosity::Brief);
+            out.texts(2, example.map(|violation| violation.message.clone()));
+        }
+        self.explanation
             .iter()
-            .take(MAX_SYMPTOMS)
-            .map(|(check, damage)| {
-                (
-                    format!("{}: {}", check.property, damage.sentence()),
-                    check
-                        .violations
-                        .first()
-                        .map_or("", |it| it.message.as_str()),
-                )
-            })
-            .collect()
+            .for_each(|explanation| explanation.add_to(out));
+        key_events::add_to(out, self);
     }
 }

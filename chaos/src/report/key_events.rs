@@ -5,10 +5,12 @@ mod earlier_response;
 use std::ops::Range;
 use std::path::Path;
 
+use super::document::terminal::wrap;
+use super::document::{Blocks, html};
 use super::logs::rank::{self, Course};
 use super::logs::{LogLine, Logs, Source};
+use super::table::Tone;
 use super::table::{injection_label, targets};
-use super::terminal::wrap;
 use super::text::{count, fit, grouped, sanitize, timestamp};
 use super::timeline::{Lane, Timeline};
 use crate::name::server_of;
@@ -351,9 +353,49 @@ pub(super) fn title(result: &RunResult) -> String {
     }
 }
 
-/// The short form: the major events as aligned lines. A bar marks the output of a node.
-pub(super) fn short_form(result: &RunResult, columns: usize) -> Vec<(KeyEventKind, String)> {
-    let events = || result.key_events.iter().filter(|event| event.major);
+/// Adds the major events.
+pub(super) fn add_to(out: &mut Blocks, result: &RunResult) {
+    let events = Vec::from_iter(
+        result
+            .key_events
+            .iter()
+            .filter(|event| event.major)
+            .cloned(),
+    );
+    if !events.is_empty() {
+        out.heading(&title(result));
+        out.drawing(0, Some(figure(&events)), move |columns| {
+            short_form(&events, columns)
+        });
+    }
+}
+
+/// The events in the design of a run's page.
+fn figure(events: &[KeyEvent]) -> String {
+    let width = events
+        .iter()
+        .map(|event| event.source.len())
+        .max()
+        .unwrap_or(0)
+        + 2;
+    let rows = events.iter().map(|event| {
+        format!(
+            "<div class=\"row is-{}\"><span class=\"when\">{}</span><span class=\"who\">{}</span>{}</div>",
+            serde_json::json!(event.kind).as_str().unwrap_or_default(),
+            timestamp(event.at_us),
+            html::text(&event.source),
+            html::text(&event.text)
+        )
+    });
+    format!(
+        "<div class=\"rows events\" style=\"--who:{width}ch\">{}</div>",
+        String::from_iter(rows)
+    )
+}
+
+/// The events as aligned lines. A bar marks the output of a node.
+fn short_form(events: &[KeyEvent], columns: usize) -> Vec<(Tone, String)> {
+    let events = || events.iter();
     let width = events()
         .map(|it| it.source.chars().count())
         .max()
@@ -377,10 +419,15 @@ pub(super) fn short_form(result: &RunResult, columns: usize) -> Vec<(KeyEventKin
             parts[max_rows - 1] += " …";
         }
         let starts = std::iter::once(start).chain(std::iter::repeat(" ".repeat(indent)));
-        let kind = event.kind;
+        let tone = match event.kind {
+            KeyEventKind::Log => Tone::Plain,
+            KeyEventKind::Fault | KeyEventKind::Heal => Tone::Doubt,
+            KeyEventKind::Leader => Tone::Accent,
+            KeyEventKind::Exit | KeyEventKind::Violation => Tone::Bad,
+        };
         starts
             .zip(parts)
-            .map(move |(start, part)| (kind, fit(&(start + &part), columns)))
+            .map(move |(start, part)| (tone, fit(&(start + &part), columns)))
     };
     events().flat_map(line).collect()
 }
@@ -418,14 +465,13 @@ mod tests {
 
     #[test]
     fn long_events_are_wrapped() {
-        let mut result = RunResult::could_not_run("plan", 1, "", String::new());
         for kind in [
             KeyEventKind::Violation,
             KeyEventKind::Exit,
             KeyEventKind::Log,
         ] {
-            result.key_events = vec![event(0, kind, "s1", &("word ".repeat(20) + "cause"))];
-            let rows = short_form(&result, 80);
+            let events = [event(0, kind, "s1", &("word ".repeat(20) + "cause"))];
+            let rows = short_form(&events, 80);
             assert!(
                 matches!(&rows[..], [_, (_, last)] if last.ends_with("cause")),
                 "{rows:?}"

@@ -1,31 +1,31 @@
 //! The report formats of a result. Those of a run are methods of [`RunResult`](crate::result::RunResult).
 //!
-//! Text from nodes and clients is never markup: every format escapes it where it is written.
+//! Text from nodes and clients is never markup: the writers in [`document`] escape it, as do JUnit and the page of a run.
 
 mod annotations;
 mod ascii_timeline;
 mod code_coverage;
 mod delayed_passes;
+mod document;
 mod explanation;
 mod exploration;
-mod footer;
 mod group_failures;
 mod html;
 mod imported;
 mod junit;
 mod key_events;
 pub(crate) mod logs;
-mod markdown;
 mod nemesis;
 mod notes;
 mod phrases;
 mod real_vs_sim;
-mod render;
+mod run;
+mod run_list;
+mod run_summary;
 mod schema;
 mod series;
 mod stacks;
 mod table;
-mod terminal;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -37,19 +37,19 @@ pub use crate::explore::summary::{
 };
 pub use annotations::{Annotation, workflow_commands};
 pub use delayed_passes::DelayedPasses;
-pub use footer::verdict_line;
 pub use group_failures::{FailureGroups, describe_repeats, format_seeds};
 pub(crate) use html::escaped;
 pub use html::{DRAWING, HtmlCell, HtmlTables, STYLE, Section, html_index, html_of_tables};
 pub use imported::transactions::TransactionsReport;
+pub use run::verdict_line;
 
 pub use imported::{HistoryReport, Render};
 
 pub use phrases::explain_violation;
 pub use real_vs_sim::{COMPARISON_HEADER, ModeComparison, compare_modes};
 
+pub use document::terminal::{TerminalStyle, wrap_text};
 pub use schema::RESULT_SCHEMA;
 pub use series::SeriesReport;
-pub use terminal::{TerminalStyle, wrap_text};
 pub use text::{escape_ci_commands, fit, sanitize, truncate};
 pub use timeline::{Timeline, leader_changes};

@@ -3,8 +3,10 @@
 
 use std::fmt::Write;
 
+use super::document::markdown::{MarkdownWriter, mark};
+use super::document::{Blocks, plain_lines};
 use super::junit::{Suite, document};
-use super::markdown::{code_block, escaped, mark};
+use super::table::{ReportTable, Tone};
 use super::text::{count, sanitize};
 use crate::result::Verdict;
 
@@ -163,65 +165,77 @@ impl SeriesReport {
             true => "",
             false => "; the series is incomplete",
         };
-        let mut out = format!("## {passed} of {runs} passed{incomplete}\n\n");
-        let firsts = self.plans.iter();
-        let mut firsts: Vec<(&PlanRuns, &FailedRun)> = firsts
-            .filter_map(|plan| Some((plan, plan.failed.first()?)))
-            .collect();
+        let mut page = MarkdownWriter::new(usize::MAX);
+        page.add(&format!("## {passed} of {runs} passed{incomplete}\n\n"));
+        page.write(&self.blocks());
+        page.finish()
+    }
+
+    fn blocks(&self) -> Blocks {
+        let mut out = Blocks::default();
+        let mut firsts = Vec::from_iter(
+            self.plans
+                .iter()
+                .filter_map(|plan| Some((plan, plan.failed.first()?))),
+        );
         firsts.sort_by_key(|(_, run)| severity(run.verdict));
         for (plan, run) in &firsts {
-            let line = format!("{}, seed {}: {}", plan.name, run.seed, run.headline());
-            let _ = writeln!(out, "- {} {}", mark(run.verdict), escaped(&line));
-        }
-        for omission in &self.omissions {
-            let _ = writeln!(
-                out,
-                "- {} {}",
-                mark(Verdict::Inconclusive),
-                escaped(omission)
+            out.text(
+                0,
+                format!(
+                    "{} {}, seed {}: {}",
+                    mark(run.verdict),
+                    plan.name,
+                    run.seed,
+                    run.headline()
+                ),
             );
         }
-        for note in self
-            .plans
-            .iter()
-            .flat_map(|plan| &plan.notes)
-            .chain(&self.notes)
-        {
-            let _ = writeln!(out, "- {}", escaped(note));
-        }
-        if !out.ends_with("\n\n") {
-            out.push('\n');
-        }
-        out.push_str("| | plan | passed | runs |\n|---|---|---:|---:|\n");
-        for plan in &self.plans {
+        out.texts(
+            0,
+            self.omissions
+                .iter()
+                .map(|omission| format!("{} {omission}", mark(Verdict::Inconclusive))),
+        );
+        out.texts(
+            0,
+            self.plans
+                .iter()
+                .flat_map(|plan| &plan.notes)
+                .chain(&self.notes)
+                .cloned(),
+        );
+        let rows = self.plans.iter().map(|plan| {
             let verdict = plan.failed.first().map_or(Verdict::Pass, |run| run.verdict);
-            let (mark, name) = (mark(verdict), escaped(&plan.name));
-            let _ = writeln!(
-                out,
-                "| {mark} | {name} | {} | {} |",
-                plan.passed,
-                plan.runs()
-            );
-        }
-        out.push('\n');
+            [
+                mark(verdict).to_owned(),
+                plan.name.clone(),
+                plan.passed.to_string(),
+                plan.runs().to_string(),
+            ]
+        });
+        out.table(
+            ReportTable::plain(["", "plan", "passed", "runs"], &[2, 3], rows),
+            false,
+        );
         for (plan, _) in firsts {
-            failed_runs(&mut out, plan);
+            out.section(&format!("{}: {}", plan.name, plan.pass_count()), Tone::Bad);
+            let listed = || plan.failed.iter().take(MAX_LISTED);
+            let rows = listed().map(|run| {
+                [
+                    run.seed.to_string(),
+                    run.verdict.label().to_owned(),
+                    run.findings.join("; "),
+                ]
+            });
+            out.table(
+                ReportTable::plain(["seed", "verdict", "findings"], &[0], rows),
+                false,
+            );
+            out.texts(0, plan.unlisted());
+            let commands = Vec::from_iter(listed().map(|run| run.command.as_str())).join("\n");
+            out.drawing(0, None, move |_| plain_lines(&commands));
         }
         out
     }
-}
-
-fn failed_runs(out: &mut String, plan: &PlanRuns) {
-    let _ = writeln!(out, "### {}: {}\n", escaped(&plan.name), plan.pass_count());
-    out.push_str("| seed | verdict | findings |\n|---:|---|---|\n");
-    let listed = || plan.failed.iter().take(MAX_LISTED);
-    for run in listed() {
-        let findings: Vec<String> = run.findings.iter().map(|line| escaped(line)).collect();
-        let (verdict, findings) = (run.verdict.label(), findings.join("<br>"));
-        let _ = writeln!(out, "| {} | {verdict} | {findings} |", run.seed);
-    }
-    out.push('\n');
-    out.extend(plan.unlisted().map(|more| format!("{more}.\n\n")));
-    let commands: Vec<&str> = listed().map(|run| run.command.as_str()).collect();
-    out.push_str(&code_block("sh", &commands.join("\n")));
 }

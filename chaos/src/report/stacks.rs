@@ -1,12 +1,15 @@
 //! Shows the stacks at failpoints. The JSON report has the full names and paths.
 
+use std::borrow::Borrow;
+
+use super::document::Verbosity;
 use super::table::{ReportTable, Tone, toned_cell};
 use super::text::{count, timestamp};
-use crate::result::{RunResult, SourceLocation, Stack};
+use crate::result::{SourceLocation, Stack};
 
-/// Limits of the short form.
-pub(super) const FEW_STACKS: usize = 3;
-const FEW_FRAMES: usize = 12;
+/// The most stacks, and frames of each, in a brief and in a full report.
+const BRIEF_LIMITS: (usize, usize) = (1, 5);
+const FULL_LIMITS: (usize, usize) = (3, 12);
 const SUMMARY_FRAMES: usize = 3;
 const MAX_NAME_LENGTH: usize = 90;
 
@@ -79,29 +82,24 @@ impl Stack {
             String::from_iter(frames)
         )
     }
-
-    /// The heading, and a line for each of the first frames.
-    pub(super) fn text(&self) -> String {
-        let frames = self
-            .frames
-            .iter()
-            .take(FEW_FRAMES)
-            .map(|it| format!("\n{}", it.describe()));
-        self.heading() + &String::from_iter(frames)
-    }
 }
 
-pub(super) fn table(result: &RunResult, is_complete: bool) -> ReportTable {
-    let (stacks, mut rows) = (result.stacks(), Vec::new());
-    let (max_stacks, max_frames) = if is_complete {
-        (usize::MAX, usize::MAX)
-    } else {
-        (FEW_STACKS, FEW_FRAMES)
+pub(super) fn table(stacks: &[impl Borrow<Stack>], verbosity: Verbosity) -> ReportTable {
+    let mut rows = Vec::new();
+    let (max_stacks, max_frames) = match verbosity {
+        Verbosity::Brief => BRIEF_LIMITS,
+        Verbosity::Full => FULL_LIMITS,
+        Verbosity::Page => (usize::MAX, usize::MAX),
     };
     let mut add =
         |tone, texts: [String; 2]| rows.push(Vec::from(texts.map(|it| toned_cell(&it, tone))));
-    for stack in stacks.iter().take(max_stacks) {
-        if *stack != stacks[0] {
+    for (index, stack) in stacks
+        .iter()
+        .map(Borrow::borrow)
+        .take(max_stacks)
+        .enumerate()
+    {
+        if index > 0 {
             add(Tone::Plain, Default::default());
         }
         add(Tone::Doubt, [stack.heading() + ":", String::new()]);

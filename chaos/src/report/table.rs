@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::document::Verbosity;
 use super::text::{count, sanitize, time, timestamp};
 use crate::result::{
     CheckResult, ClientRow, ErrorRow, FaultRow, MemberRow, Outcome, ReplicaRow, RunResult, titled,
@@ -35,13 +36,33 @@ pub(crate) enum Tone {
     Doubt,
     Bad,
     Faint,
+    Accent,
+}
+
+impl ReportTable {
+    /// A table without a title or colours. `right` are its numeric columns.
+    pub(super) fn plain<const N: usize>(
+        header: [&'static str; N],
+        right: &[usize],
+        rows: impl Iterator<Item = [String; N]>,
+    ) -> ReportTable {
+        ReportTable {
+            title: "",
+            header: header.to_vec(),
+            right: right.to_vec(),
+            wraps: (0..N).filter(|column| !right.contains(column)).collect(),
+            rows: rows
+                .map(|row| row.iter().map(|text| cell(text)).collect())
+                .collect(),
+        }
+    }
 }
 
 /// All tables that have rows, in the order in which they are shown.
 pub(crate) fn all_tables(result: &RunResult) -> Vec<ReportTable> {
     [
         checks(result, &result.checks),
-        super::stacks::table(result, true),
+        super::stacks::table(&result.stacks(), Verbosity::Page),
         replicas(result),
         faults(&result.faults),
         effects(&result.faults),
@@ -56,7 +77,7 @@ pub(crate) fn all_tables(result: &RunResult) -> Vec<ReportTable> {
 }
 
 /// The table of these checks of `result`. A violated check shows its damage before what it examined.
-pub(crate) fn checks<'a>(
+fn checks<'a>(
     result: &RunResult,
     checks: impl IntoIterator<Item = &'a CheckResult>,
 ) -> ReportTable {
@@ -90,10 +111,10 @@ pub(crate) fn checks<'a>(
     }
 }
 
-/// All checks with their numbers of comparisons. A result of a release that did not count has no such column.
-pub(crate) fn checks_with_comparisons(result: &RunResult) -> ReportTable {
-    let mut table = checks(result, &result.checks);
-    let counts = result.checks.iter();
+/// These checks with their numbers of comparisons. A result of a release that did not count has no such column.
+pub(crate) fn checks_with_comparisons(result: &RunResult, listed: &[&CheckResult]) -> ReportTable {
+    let mut table = checks(result, listed.iter().copied());
+    let counts = listed.iter();
     let counts = counts.map(|check| result.comparisons(&check.property));
     if counts.clone().any(|comparisons| comparisons.is_some()) {
         table.right.push(table.header.len());

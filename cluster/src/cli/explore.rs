@@ -66,6 +66,9 @@ pub struct ExploreArgs {
     /// Report format, and optionally the file to write it to; repeatable [default: table]
     #[arg(long = "report", value_name = "KIND[=PATH]", value_parser = ReportParser)]
     pub reports: Vec<Report>,
+    /// Also show the tables of faults, checks, events and functions, and every note
+    #[arg(long)]
+    pub verbose: bool,
     /// Format of the progress output on standard error
     #[arg(long, value_name = "HOW", value_enum, default_value_t = ProgressKind::Auto)]
     pub progress: ProgressKind,

@@ -38,7 +38,8 @@ pub fn report(args: ReportArgs) -> Result<Exit, Failure> {
         _ => args.run_dir.unwrap_or_else(|| "merge".into()),
     };
     if let Some(exploration) = explore::report::read(&dir)? {
-        return explore::report::show(&exploration, &args.reports).map(|()| Exit::Success);
+        return explore::report::show(&exploration, &args.reports, args.verbose)
+            .map(|()| Exit::Success);
     }
     let reports = Reports::new(args.reports, false)?.with_verbose(args.verbose);
     let dir = RunDir::open_with_result(&dir)?;

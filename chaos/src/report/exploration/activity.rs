@@ -11,7 +11,7 @@ use crate::report::table::{ReportTable, Tone};
 use crate::report::text::{count, grouped};
 use crate::result::Verdict;
 
-use super::render::row;
+use super::coverage::row;
 
 fn rough_time(time: Duration) -> String {
     match time.as_secs().div_ceil(60) {

@@ -1,8 +1,9 @@
 //! The reports of `paxosctl explore`.
 
 mod activity;
-mod page;
-mod render;
+mod coverage;
+mod document;
+mod finding;
 
 use serde::Serialize;
 
@@ -23,7 +24,7 @@ impl Exploration {
             #[serde(flatten)]
             exploration: &'a Exploration,
         }
-        super::render::pretty_json(&Document {
+        super::run::pretty_json(&Document {
             schema_version: SCHEMA_VERSION,
             verdict: self.verdict(),
             exit_code: self.verdict().exit_code(),

@@ -26,7 +26,7 @@ use merged_log::MergedLog;
 pub(super) use attachments::masked_plan;
 pub use index::html_index;
 pub use tables::{HtmlCell, HtmlTables, Section, html_of_tables};
-pub(super) use tables::{relative_url, static_page, verdict_class};
+pub(super) use tables::{relative_url, static_page, table_markup};
 
 /// The script that draws charts over one time axis, for any page. It shares a scope with the page's own script, which
 /// defines `timeline`, `chosen` and `servers` before it, as `page/data.js` does.

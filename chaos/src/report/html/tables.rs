@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use super::{STYLE, escaped, fill};
+use crate::report::table::Tone;
 use crate::report::text::sanitize;
 use crate::result::Verdict;
 
@@ -87,24 +88,11 @@ impl HtmlTables {
             let _ = writeln!(out, "<p>{}</p></section>", escaped(if_empty));
             return;
         }
-        // On a phone, the style sheet puts these labels before the cells.
-        out.push_str("<table style=\"");
-        for (column, name) in (1..).zip(header) {
-            let is_plain = |c: &char| c.is_alphanumeric() || *c == ' ';
-            let label: String = name.chars().filter(is_plain).collect();
-            let _ = write!(out, "--c{column}:'{label}: ';");
-        }
-        out.push_str("\"><thead><tr>");
-        for name in header {
-            let _ = write!(out, "<th>{}</th>", escaped(name));
-        }
-        out.push_str("</tr></thead><tbody>\n");
-        for (verdict, cells) in rows {
-            let cells: Vec<String> = cells.into_iter().map(|cell| cell.markup).collect();
-            let (tone, cells) = (verdict_class(verdict), cells.join("</td><td>"));
-            let _ = writeln!(out, "<tr><td class=\"{tone}\">{cells}</td></tr>");
-        }
-        out.push_str("</tbody></table></section>\n");
+        let rows = rows.into_iter().map(|(verdict, cells)| {
+            let tones = std::iter::once(verdict.tone()).chain(std::iter::repeat(Tone::Plain));
+            Vec::from_iter(tones.zip(cells.into_iter().map(|cell| cell.markup)))
+        });
+        let _ = writeln!(out, "{}</section>", table_markup(header, &[], rows));
     }
 
     /// Renders the page under this title.
@@ -115,6 +103,47 @@ impl HtmlTables {
             &self.sections,
         )
     }
+}
+
+/// A table whose cells are markup. `right` are its numeric columns.
+pub(in crate::report) fn table_markup(
+    header: &[&str],
+    right: &[usize],
+    rows: impl Iterator<Item = Vec<(Tone, String)>>,
+) -> String {
+    let cell =
+        |element: &str, column: usize, tone: Tone, markup: &str| match if right.contains(&column) {
+            "right"
+        } else {
+            tone.class()
+        } {
+            "" => format!("<{element}>{markup}</{element}>"),
+            class => format!("<{element} class=\"{class}\">{markup}</{element}>"),
+        };
+    // On a phone, the style sheet puts these labels before the cells.
+    let labels = (1..).zip(header).map(|(column, name)| {
+        let label = String::from_iter(name.chars().filter(|c| c.is_alphanumeric() || *c == ' '));
+        format!("--c{column}:'{label}: ';")
+    });
+    let names = header
+        .iter()
+        .enumerate()
+        .map(|(column, name)| cell("th", column, Tone::Plain, &escaped(name)));
+    let rows = rows.map(|row| {
+        let cells = row
+            .iter()
+            .enumerate()
+            .map(|(column, (tone, markup))| cell("td", column, *tone, markup));
+        format!("<tr>{}</tr>\n", String::from_iter(cells))
+    });
+    let (labels, names, rows) = (
+        String::from_iter(labels),
+        String::from_iter(names),
+        String::from_iter(rows),
+    );
+    format!(
+        "<table style=\"{labels}\"><thead><tr>{names}</tr></thead><tbody>\n{rows}</tbody></table>"
+    )
 }
 
 /// A page without a script. The title is text; the header and the sections are markup.
@@ -128,14 +157,6 @@ pub(in crate::report) fn static_page(title: &str, header: &str, sections: &str) 
     ];
     fill(&mut page, PAGE, &values);
     page
-}
-
-pub(in crate::report) fn verdict_class(verdict: Verdict) -> &'static str {
-    match verdict {
-        Verdict::Pass => "good",
-        Verdict::Violated | Verdict::CouldNotRun => "bad",
-        Verdict::Inconclusive | Verdict::Interrupted => "doubt",
-    }
 }
 
 /// Percent-encodes a path as a relative URL, so that nothing in it is read as a scheme, query or escape.

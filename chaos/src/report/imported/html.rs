@@ -5,13 +5,11 @@
 use std::fmt::Write;
 
 use paxosctl_judge::OrderBy;
-use paxosctl_judge::linearizability::{
-    LinearizedOp, Verdict, Violation, ViolationWindow, WindowOp,
-};
+use paxosctl_judge::linearizability::{LinearizedOp, ViolationWindow, WindowOp};
 
-use super::HistoryReport;
 use super::phrases;
 use super::svg::{SvgTimeline, picture, row_anchor};
+use crate::report::document::Document;
 use crate::report::html::{escaped, fill};
 use crate::report::text::sanitize;
 
@@ -21,123 +19,56 @@ const STYLE: &str = include_str!("page.css");
 /// Maximum width at which a diagram is legible in print, in pixels.
 const PRINT_WIDTH: u32 = 900;
 
-pub fn page(report: &HistoryReport, lead: &[String]) -> String {
-    let judgement = &report.judgement;
-    let mut style = String::new();
-    let mut sections = String::new();
-    if let [counts, rest @ ..] = lead {
-        let _ = writeln!(sections, "<section>\n<h2>{}</h2>", text(counts));
-        sections.extend(rest.iter().map(|line| format!("<p>{}</p>\n", text(line))));
-        sections.push_str("</section>\n");
-    }
-    if judgement.verdict == Verdict::Linearizable {
-        let _ = writeln!(
-            sections,
-            "<section>\n<p>{}</p>",
-            phrases::pass_summary(judgement)
-        );
-        if let Some(example) = &judgement.example {
-            if let Some(key) = &example.key {
-                let _ = writeln!(sections, "<h2>Key {}</h2>", text(key));
-            }
-            timeline_section(&mut sections, &mut style, example, 0);
-        }
-        sections.push_str("</section>\n");
-    }
-    for (number, violation) in judgement.violations.iter().enumerate() {
-        violated(&mut sections, &mut style, violation, number);
-    }
-    let more = phrases::more_violations(judgement);
-    let lines: Vec<String> = more.into_iter().chain(phrases::undecided(report)).collect();
-    if !lines.is_empty() {
-        sections.push_str("<section>\n");
-        for line in lines {
-            let _ = writeln!(sections, "<p>{}</p>", text(&line));
-        }
-        sections.push_str("</section>\n");
-    }
-    HtmlPage {
-        verdict: phrases::verdict(judgement),
-        tone: match judgement.verdict {
-            Verdict::Linearizable => "good",
-            Verdict::NotLinearizable => "bad",
-            Verdict::Unknown => "doubt",
-        },
-        file: &report.file,
-        facts: &phrases::facts(report).join(" · "),
-        command: &report.command,
-        style: &style,
-        sections: &sections,
-    }
-    .render()
-}
-
-/// The fields of the page template. `sections` is markup and `style` its extra CSS; all other fields are text.
-pub(super) struct HtmlPage<'a> {
-    pub verdict: &'a str,
-    pub tone: &'a str,
-    pub file: &'a str,
-    pub facts: &'a str,
-    pub command: &'a str,
-    pub style: &'a str,
-    pub sections: &'a str,
-}
-
-impl HtmlPage<'_> {
-    pub fn render(&self) -> String {
-        let mut page = String::new();
-        fill(
-            &mut page,
-            PAGE,
-            &[
-                ("title", &text(&format!("{} {}", self.verdict, self.file))),
-                ("style", &format!("{STYLE}{}", self.style)),
-                ("tone", self.tone),
-                ("verdict", self.verdict),
-                ("file", &text(self.file)),
-                ("facts", &text(self.facts)),
-                ("sections", self.sections),
-                ("command", &text(self.command)),
-            ],
-        );
-        page
-    }
+pub(super) fn page(document: Document) -> String {
+    let Document {
+        headline,
+        mut summary,
+        body,
+        command,
+        ..
+    } = document;
+    summary.append(body);
+    let (mut page, file) = (String::new(), &headline.facts[0]);
+    fill(
+        &mut page,
+        PAGE,
+        &[
+            ("title", &text(&format!("{} {file}", headline.label))),
+            ("style", STYLE),
+            ("tone", headline.verdict.tone().class()),
+            ("verdict", headline.label),
+            ("file", &text(file)),
+            ("facts", &text(&headline.facts[1..].join(" · "))),
+            ("sections", &summary.sections(&|_| None)),
+            ("command", &text(&command)),
+        ],
+    );
+    page
 }
 
 pub(super) fn text(text: &str) -> String {
     escaped(&sanitize(text))
 }
 
-fn violated(out: &mut String, style: &mut String, violation: &Violation, number: usize) {
-    let _ = writeln!(
-        out,
-        "<section class=\"damage\">\n<h2>{}</h2>",
-        text(&phrases::headline(violation))
-    );
-    if let Some(reason) = &violation.reason {
-        let _ = writeln!(out, "<p>{}</p>", text(reason));
-    }
-    let _ = writeln!(out, "<p>{}</p>", text(&phrases::prefix(violation)));
-    timeline_section(out, style, &violation.timeline, number);
-    out.push_str("</section>\n");
-}
-
-/// Appends the diagram, its legend and the table of its operations.
-fn timeline_section(out: &mut String, style: &mut String, window: &ViolationWindow, number: usize) {
+/// The diagram, its legend and the table of its operations. `number` tells it from the others of its page.
+pub fn timeline(window: &ViolationWindow, number: usize) -> String {
+    let mut markup = String::new();
+    let out = &mut markup;
     let whole = picture(window, usize::MAX, number);
     let id = format!("v{number}");
     if width(&whole) <= PRINT_WIDTH {
-        figure(out, style, window, &whole, &id, "");
+        figure(out, window, &whole, &id, "");
     } else {
-        figure(out, style, window, &whole, &id, "on-screen");
+        figure(out, window, &whole, &id, "on-screen");
         let fewer = (1..whole.operations).rev();
         let mut fewer = fewer.map(|max_ops| picture(window, max_ops, number));
         if let Some(small) = fewer.find(|picture| width(picture) <= PRINT_WIDTH) {
-            figure(out, style, window, &small, &format!("{id}p"), "on-paper");
+            figure(out, window, &small, &format!("{id}p"), "on-paper");
         }
     }
     legend(out, window);
     rows(out, window, number);
+    markup
 }
 
 /// Appends the legend for the colours that occur.
@@ -187,7 +118,6 @@ fn width(picture: &SvgTimeline) -> u32 {
 
 fn figure(
     out: &mut String,
-    style: &mut String,
     window: &ViolationWindow,
     picture: &SvgTimeline,
     id: &str,
@@ -197,9 +127,9 @@ fn figure(
     let (names, bars) = picture.widths;
     let whole = f64::from(width(picture));
     let _ = writeln!(
-        style,
-        "@media print {{ #{id} {{ max-width: {whole}px; }} #{id} > svg {{ width: {:.3}%; }} \
-         #{id} > div {{ width: {:.3}%; }} }}",
+        out,
+        "<style>@media print {{ #{id} {{ max-width: {whole}px; }} #{id} > svg {{ width: {:.3}%; }} \
+         #{id} > div {{ width: {:.3}%; }} }}</style>",
         f64::from(names) * 100.0 / whole,
         f64::from(bars) * 100.0 / whole
     );

@@ -5,13 +5,11 @@
 
 pub(super) mod ascii;
 mod cycle;
+mod document;
 mod html;
-mod junit;
 mod layout;
-mod markdown;
 mod phrases;
 mod svg;
-mod terminal;
 #[cfg(test)]
 mod tests;
 pub(crate) mod transactions;
@@ -20,8 +18,11 @@ use paxosctl_judge::linearizability::{Judgement, Verdict};
 use serde::Serialize;
 
 use super::annotations::Annotation;
-use super::render::pretty_json;
-use crate::result::Damage;
+use super::document::terminal::TerminalStyle;
+use super::document::{Document, Verbosity};
+use super::junit::{Suite, seconds};
+use super::run::pretty_json;
+use crate::result::{self, Damage};
 
 /// The result of a linearizability check, with its input and budget.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -128,25 +129,98 @@ impl HistoryReport {
     }
 }
 
-impl Render for WithDamage<'_, HistoryReport> {
+/// What the formats need to know about a checked history.
+trait Checked {
+    fn json(&self) -> String;
+
+    fn document(&self, verbosity: Verbosity) -> Document;
+
+    /// The model, the name and the duration of its JUnit case.
+    fn case(&self) -> (&str, &str, u64);
+
+    fn annotation(&self, file: &str) -> Option<Annotation>;
+}
+
+impl<R> Render for WithDamage<'_, R>
+where
+    Self: Checked,
+{
+    fn json(&self) -> String {
+        Checked::json(self)
+    }
+
+    fn table(&self, width: u16) -> String {
+        let style = TerminalStyle {
+            width: Some(width),
+            colour: false,
+        };
+        let Document {
+            headline,
+            mut summary,
+            body,
+            ..
+        } = self.document(Verbosity::Brief);
+        summary.append(body);
+        headline.terminal(TerminalStyle {
+            width: None,
+            ..style
+        }) + &summary.terminal(style)
+    }
+
+    fn markdown(&self) -> String {
+        self.document(Verbosity::Full).markdown(usize::MAX)
+    }
+
+    fn junit(&self) -> String {
+        let Document {
+            headline,
+            mut summary,
+            body,
+            command,
+            ..
+        } = self.document(Verbosity::Full);
+        let ((model, name, duration_us), file) = (self.case(), &headline.facts[0]);
+        summary.append(body);
+        let text = format!("{}again: {command}", summary.plain_text());
+        let properties = vec![("verdict", headline.label.to_owned()), ("command", command)];
+        let mut suite = Suite::new(file, duration_us, properties);
+        suite.open_case(&format!("{file}.{model}"), name, &seconds(duration_us));
+        match headline.verdict {
+            result::Verdict::Pass => suite.passed(&headline.facts[1..].join(" · ")),
+            result::Verdict::Violated => suite.violated(&text),
+            _ => suite.error(
+                "inconclusive",
+                text.lines().next().unwrap_or_default(),
+                &text,
+            ),
+        }
+        super::junit::document(&[suite])
+    }
+
+    fn html(&self) -> String {
+        html::page(self.document(Verbosity::Page))
+    }
+
+    fn annotation(&self, file: &str) -> Option<Annotation> {
+        Checked::annotation(self, file)
+    }
+}
+
+impl Checked for WithDamage<'_, HistoryReport> {
     fn json(&self) -> String {
         pretty_json(self.report)
     }
 
-    fn table(&self, width: u16) -> String {
-        terminal::table(self.report, &self.lead, width)
+    fn document(&self, verbosity: Verbosity) -> Document {
+        document::linearizability(self.report, &self.lead, verbosity)
     }
 
-    fn markdown(&self) -> String {
-        markdown::markdown(self.report, &self.lead)
-    }
-
-    fn junit(&self) -> String {
-        junit::junit(self.report, &self.lead)
-    }
-
-    fn html(&self) -> String {
-        html::page(self.report, &self.lead)
+    fn case(&self) -> (&str, &str, u64) {
+        (
+            self.report.judgement.model,
+            "linearizable",
+            self.report.duration_us,
+        )
     }
 
     fn annotation(&self, file: &str) -> Option<Annotation> {

@@ -7,15 +7,14 @@ use paxosctl_judge::txn::{AnomalyReport, Judgement, TxnSummary, Verdict};
 use serde::{Serialize, Serializer};
 
 use super::cycle::cycle_svg;
-use super::html::{HtmlPage, text};
-use super::junit::{Case, CaseResult, suite};
-use super::{Render, WithDamage};
+use super::{Checked, Render, WithDamage};
 use crate::report::annotations::Annotation;
-use crate::report::markdown::{code_block, escaped};
-use crate::report::render::pretty_json;
-use crate::report::text::{count, escape_ci_commands, lines, sanitize, time};
-use crate::result::Damage;
+use crate::report::document::{Blocks, Document, Headline, Verbosity};
+use crate::report::run::pretty_json;
+use crate::report::table::Tone;
+use crate::report::text::{count, lines, time};
 use crate::result::anomalies::{anomaly_amount, explain_example};
+use crate::result::{self, Damage};
 
 /// The result of an isolation check, with its input.
 #[derive(Debug, Clone, Serialize)]
@@ -79,9 +78,10 @@ impl TransactionsReport {
         }
     }
 
-    fn facts(&self) -> String {
+    fn facts(&self) -> Vec<String> {
         let judgement = &self.judgement;
         let mut facts = vec![
+            self.file.clone(),
             format!("model {}", judgement.model),
             format!("expected {}", self.expected.join(", ")),
             count(judgement.transactions as u64, "transaction"),
@@ -91,7 +91,7 @@ impl TransactionsReport {
             facts.push("sorted by time".into());
         }
         facts.push(time(self.duration_us));
-        facts.join(" · ")
+        facts
     }
 
     /// What is undecided, and which isolation levels the anomalies rule out.
@@ -117,18 +117,6 @@ impl TransactionsReport {
             let _ = write!(line, ", and so {}", stronger.join(", "));
         }
         lines
-    }
-
-    /// The anomalies as text.
-    fn anomalies(&self) -> String {
-        let mut out = String::new();
-        for found in &self.judgement.anomalies {
-            let _ = writeln!(out, "\n{}", headline(found));
-            for line in explain_example(&found.example, &file_location) {
-                let _ = writeln!(out, "  {}", sanitize(&line));
-            }
-        }
-        out
     }
 }
 
@@ -173,94 +161,51 @@ impl WithDamage<'_, TransactionsReport> {
     }
 }
 
-impl Render for WithDamage<'_, TransactionsReport> {
+impl Checked for WithDamage<'_, TransactionsReport> {
     fn json(&self) -> String {
         pretty_json(self.report)
     }
 
-    fn table(&self, _: u16) -> String {
-        let mut out = format!(
-            "{}  {} · {}\n",
-            self.report.verdict_label(),
-            sanitize(&self.report.file),
-            self.report.facts()
-        );
-        for line in self.summary() {
-            let _ = writeln!(out, "{line}");
-        }
-        out += &self.report.anomalies();
-        escape_ci_commands(&out).into_owned()
-    }
-
-    fn markdown(&self) -> String {
-        let mark = match self.report.verdict {
-            Verdict::Valid => "✅",
-            Verdict::Invalid => "❌",
-            Verdict::Unknown => "⚠️",
-        };
-        let (file, facts) = (escaped(&self.report.file), escaped(&self.report.facts()));
-        let mut out = format!(
-            "### {mark} {} · {file} · {facts}\n\n",
-            self.report.verdict_label()
-        );
-        for line in self.summary() {
-            let _ = writeln!(out, "{}\n", escaped(&line));
-        }
-        if !self.report.judgement.anomalies.is_empty() {
-            out += &code_block("text", self.report.anomalies().trim());
-        }
-        out + &code_block("sh", &sanitize(&self.report.command))
-    }
-
-    fn junit(&self) -> String {
-        let text = self.summary().join("\n") + "\n" + &self.report.anomalies();
-        suite(&Case {
-            file: &self.report.file,
-            model: self.report.judgement.model,
-            name: "isolation",
-            verdict: self.report.verdict_label(),
-            command: &self.report.command,
-            duration_us: self.report.duration_us,
-            outcome: match self.report.verdict {
-                Verdict::Valid => CaseResult::Holds(self.report.facts()),
-                Verdict::Invalid => CaseResult::Violated(text),
-                Verdict::Unknown => CaseResult::Unknown(text),
-            },
-        })
-    }
-
-    fn html(&self) -> String {
-        let mut sections = String::new();
-        let summary = self.summary();
-        if !summary.is_empty() {
-            let _ = writeln!(
-                sections,
-                "<section>\n<p>{}</p>\n</section>",
-                text(&summary.join(". "))
+    fn document(&self, _: Verbosity) -> Document {
+        let report = self.report;
+        let (mut summary, mut body) = (Blocks::default(), Blocks::default());
+        summary.texts(0, self.summary());
+        for found in &report.judgement.anomalies {
+            body.section(
+                &headline(found),
+                if found.forbidden {
+                    Tone::Bad
+                } else {
+                    Tone::Plain
+                },
             );
+            body.drawing(0, cycle_svg(&found.example), |_| Vec::new());
+            body.texts(1, explain_example(&found.example, &file_location));
         }
-        for found in &self.report.judgement.anomalies {
-            let _ = writeln!(sections, "<section>\n<h2>{}</h2>", text(&headline(found)));
-            sections.extend(cycle_svg(&found.example));
-            for line in explain_example(&found.example, &file_location) {
-                let _ = writeln!(sections, "<p>{}</p>", text(&line));
-            }
-            sections.push_str("</section>\n");
-        }
-        HtmlPage {
-            verdict: self.report.verdict_label(),
-            tone: match self.report.verdict {
-                Verdict::Valid => "good",
-                Verdict::Invalid => "bad",
-                Verdict::Unknown => "doubt",
+        Document {
+            headline: Headline {
+                verdict: match report.verdict {
+                    Verdict::Valid => result::Verdict::Pass,
+                    Verdict::Invalid => result::Verdict::Violated,
+                    Verdict::Unknown => result::Verdict::Inconclusive,
+                },
+                label: report.verdict_label(),
+                facts: report.facts(),
+                expendable: Vec::new(),
             },
-            file: &self.report.file,
-            facts: &self.report.facts(),
-            command: &self.report.command,
-            style: "",
-            sections: &sections,
+            summary,
+            body,
+            pointers: Blocks::default(),
+            command: report.command.clone(),
         }
-        .render()
+    }
+
+    fn case(&self) -> (&str, &str, u64) {
+        (
+            self.report.judgement.model,
+            "isolation",
+            self.report.duration_us,
+        )
     }
 
     fn annotation(&self, file: &str) -> Option<Annotation> {

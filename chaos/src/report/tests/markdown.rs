@@ -11,7 +11,7 @@ fn failures_come_first_and_the_rest_is_collapsed() {
         "  - example: slot 5 holds different values",
         "| agreement (replicas agree) | ❌ VIOLATED |",
         "| traffic (enough traffic around faults) | ⚠️ inconclusive |",
-        "**agreement**: slot 5 holds different values",
+        "- agreement 1: slot 5 holds different values",
         "- s1 holds bob \\#2 \"message 4\"",
         "<details><summary>",
         "| no-duplicates (no message applied twice) | holds |",
@@ -102,7 +102,7 @@ fn repeated_failure_is_shown_once_with_its_seeds() {
     let text = RunResult::markdown_of_all(&runs, usize::MAX);
     assert_eq!(text.matches("\n| ❌ |").count(), 20);
     assert_eq!(text.matches("\n### ❌ VIOLATED").count(), 1, "{text}");
-    let others = "\nstory, seed 7: the same in 19 more runs: the seeds 8 to 26\n";
+    let others = "\n- story, seed 7: the same in 19 more runs: the seeds 8 to 26\n";
     assert!(text.contains(others), "{text}");
 }
 
@@ -115,7 +115,7 @@ fn of_thousands_of_passes_a_summary_lists_a_hundred() {
     let summary = RunResult::markdown_of_all(&runs, 1_000_000);
     assert!(summary.starts_with("## 1000 of 1001 runs passed\n"));
     assert_eq!(summary.matches("\n| ✅ |").count(), 100);
-    assert!(summary.contains("\n900 more runs passed.\n"), "{summary}");
+    assert!(summary.contains("\n- 900 more runs passed.\n"), "{summary}");
     assert!(summary.contains("\n### ❌ VIOLATED") && !summary.contains("Omitted"));
 }
 

@@ -381,7 +381,14 @@ fn checks_that_hold_are_only_named() {
     let text = result(&failing()).details(false, PLAIN);
     let damage = "acked-present: 2 of 16 acknowledged messages";
     assert!(text.starts_with(damage), "{text}");
-    assert!(text.contains(" agreement ") && !text.contains(" no-duplicates "));
+    assert!(
+        !text.contains("agreement") && !text.contains("Traffic"),
+        "{text}"
+    );
+    assert!(
+        text.contains("Replicas") && text.contains("Faults"),
+        "{text}"
+    );
 }
 
 #[test]

@@ -98,7 +98,7 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
         session.explorer.report_mut().duration_us += micros(begun.elapsed());
     }
     let report = session.finish();
-    let shown = report::save(&report, &dir).and(report::show(&report, &args.reports));
+    let shown = report::save(&report, &dir).and(report::show(&report, &args.reports, args.verbose));
     interrupt.check()?;
     match done.and(shown) {
         // A finding keeps its exit code even if a later step failed, such as on a full disk.

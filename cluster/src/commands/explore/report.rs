@@ -79,6 +79,7 @@ pub(super) fn check_writable(requested: &[Report]) -> Result<(), Failure> {
 pub(in crate::program::commands) fn show(
     exploration: &Exploration,
     requested: &[Report],
+    is_verbose: bool,
 ) -> Result<(), Failure> {
     let table = Report {
         kind: ReportKind::Table,
@@ -87,11 +88,13 @@ pub(in crate::program::commands) fn show(
     let is_silent = requested.iter().all(|report| report.path.is_some());
     for report in is_silent.then_some(&table).into_iter().chain(requested) {
         let path = report.path.as_deref();
+        let style = TerminalStyle {
+            width: path.is_none().then(width),
+            colour: path.is_none() && Stream::Out.styled(),
+        };
         let text = match report.kind {
-            ReportKind::Table => exploration.text(TerminalStyle {
-                width: path.is_none().then(width),
-                colour: path.is_none() && Stream::Out.styled(),
-            }),
+            ReportKind::Table if is_verbose || path.is_some() => exploration.text(style),
+            ReportKind::Table => exploration.brief_text(style),
             ReportKind::Json => exploration.json(),
             ReportKind::Junit => exploration.junit(),
             ReportKind::Markdown => exploration.markdown(),
@@ -222,7 +225,7 @@ pub(in crate::program::commands) fn merge(
         ledger.summarize_in(&mut merged);
     }
     coverage.summarize_in(&mut merged);
-    show(&merged, requested)?;
+    show(&merged, requested, false)?;
     exit_status(&merged).map(Some)
 }
 

@@ -4,5 +4,6 @@ mod custom;
 mod edn;
 mod histories;
 mod locks;
+mod readings;
 mod recorder;
 mod reference;

@@ -1,4 +1,4 @@
-//! Writes lines and tables to fit a terminal's width.
+//! Writes documents to fit a terminal's width.
 
 use comfy_table::{
     Attribute, Cell, CellAlignment, Color, ColumnConstraint, ContentArrangement, LineStyle, Table,
@@ -6,10 +6,9 @@ use comfy_table::{
 };
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-use super::ascii_timeline::render_timeline;
-use super::table::{ReportTable, TableCell, Tone};
-use super::text::{escape_ci_commands, sanitize};
-use crate::result::Violation;
+use super::{Block, Blocks, Document, Headline, Value};
+use crate::report::table::{ReportTable, TableCell, Tone};
+use crate::report::text::{escape_ci_commands, sanitize};
 
 /// Width and colour settings for terminal output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,12 +19,6 @@ pub struct TerminalStyle {
     pub colour: bool,
 }
 
-/// The style of terminal output that another format quotes.
-pub(super) const PLAIN: TerminalStyle = TerminalStyle {
-    width: Some(120),
-    colour: false,
-};
-
 /// One rule under the header and nothing else: rows stay together.
 const RULED: TableStyle =
     TableStyle::new().header_separator(LineStyle::none().fill('─').junction('─'));
@@ -34,8 +27,8 @@ const RULED: TableStyle =
 const MIN_COLUMN_WIDTH: u16 = 12;
 const MAX_UNBROKEN_WORD: u16 = 20;
 
-/// Maximum width of ASCII timelines, in columns.
-const MAX_TIMELINE_WIDTH: usize = 160;
+/// Even without a limit on the width, a drawing must stay readable.
+const MAX_DRAWING_WIDTH: usize = 160;
 
 /// Sanitizes text and wraps it to `columns`, indented by `indent`, and by two more after the first line.
 pub fn wrap_text(text: &str, indent: usize, columns: usize) -> String {
@@ -47,8 +40,80 @@ pub fn wrap_text(text: &str, indent: usize, columns: usize) -> String {
     out.finish()
 }
 
+impl Document {
+    /// The body, and then the [`Document::ending`].
+    pub(in crate::report) fn terminal(&self, style: TerminalStyle) -> String {
+        let gap = if self.body.is_empty() { "" } else { "\n" };
+        self.body.terminal(style) + gap + &self.ending(style)
+    }
+
+    /// The verdict with its reasons, the saved files and the commands.
+    pub(in crate::report) fn ending(&self, style: TerminalStyle) -> String {
+        let mut out = TerminalWriter::new(style);
+        out.write(&self.summary, 1);
+        out.write(&self.pointers, 0);
+        out.field(0, "run again", &self.command);
+        self.headline.terminal(style) + &out.finish()
+    }
+}
+
+impl Headline {
+    /// One line, with as many facts as fit.
+    pub(in crate::report) fn terminal(&self, style: TerminalStyle) -> String {
+        let mut out = TerminalWriter::new(style);
+        let label = out.style(
+            self.label,
+            &format!("1;{}", colour_code(self.verdict.tone())),
+        );
+        let columns = out.available_width(self.label.len() + 2);
+        let line = |dropped: usize| {
+            let facts = self.facts.iter().enumerate();
+            let facts = facts.filter(|(index, _)| !self.expendable[..dropped].contains(index));
+            Vec::from_iter(facts.map(|(_, fact)| sanitize(fact))).join(" · ")
+        };
+        match (0..=self.expendable.len())
+            .map(line)
+            .find(|line| line.width() <= columns)
+        {
+            Some(facts) => out.line(&format!("{label}  {facts}")),
+            None => {
+                out.line(&label);
+                out.wrapped(&line(self.expendable.len()), 2, 0);
+            }
+        }
+        out.finish()
+    }
+}
+
+impl Blocks {
+    pub(in crate::report) fn terminal(&self, style: TerminalStyle) -> String {
+        let mut out = TerminalWriter::new(style);
+        out.write(self, 0);
+        out.finish()
+    }
+
+    /// The text that another format quotes.
+    pub(in crate::report) fn plain_text(&self) -> String {
+        self.terminal(TerminalStyle {
+            width: None,
+            colour: false,
+        })
+    }
+}
+
+/// The parameter of the SGR sequence.
+fn colour_code(tone: Tone) -> &'static str {
+    match tone {
+        Tone::Plain | Tone::Faint => "",
+        Tone::Good => "32",
+        Tone::Doubt => "33",
+        Tone::Bad => "31",
+        Tone::Accent => "36",
+    }
+}
+
 /// A buffer of terminal output.
-pub(super) struct TerminalWriter {
+pub(in crate::report) struct TerminalWriter {
     text: String,
     look: TerminalStyle,
 }
@@ -66,8 +131,39 @@ impl TerminalWriter {
         escape_ci_commands(&self.text).into_owned()
     }
 
+    /// Adds the blocks, `base` levels deeper than they say.
+    fn write(&mut self, blocks: &Blocks, base: usize) {
+        for block in &blocks.0 {
+            match block {
+                Block::Section(title, _) | Block::Heading(title) => self.title(title),
+                Block::Text { level, text } => self.wrapped(text, 2 * (base + level), 2),
+                Block::Field { level, name, value } => match value {
+                    Value::Text(text) => {
+                        self.wrapped(&format!("{name}: {text}"), 2 * (base + level), 2)
+                    }
+                    Value::Command(text) | Value::Path(text, _) => {
+                        self.field(2 * (base + level), name, text)
+                    }
+                },
+                Block::Table { table, .. } => self.sheet(table),
+                Block::Drawing { level, draw, .. } => {
+                    let indent = 2 * (base + level);
+                    for (tone, line) in draw(self.available_width(indent).min(MAX_DRAWING_WIDTH)) {
+                        let line = self.style(line.trim_end(), colour_code(tone));
+                        self.line(format!("{:indent$}{line}", "").trim_end());
+                    }
+                }
+                Block::Listing { title, text, .. } => {
+                    self.title(title);
+                    text.lines()
+                        .for_each(|line| self.line(&format!("  {}", sanitize(line))));
+                }
+            }
+        }
+    }
+
     /// Adds an empty line, except at the start.
-    pub fn gap(&mut self) {
+    fn gap(&mut self) {
         if !self.text.is_empty() {
             self.text.push('\n');
         }
@@ -81,9 +177,12 @@ impl TerminalWriter {
 
     pub fn title(&mut self, title: &str) {
         self.gap();
-        let styled = self.style(title, "1");
-        self.text.push_str(&styled);
-        self.text.push('\n');
+        for (line, indent) in wrap(&sanitize(title), self.available_width(2))
+            .iter()
+            .zip(std::iter::once("").chain(std::iter::repeat("  ")))
+        {
+            self.line(&format!("{indent}{}", self.style(line, "1")));
+        }
     }
 
     /// Wraps at spaces to the width, every line after the first indented by `hang` more.
@@ -103,32 +202,21 @@ impl TerminalWriter {
         }
     }
 
-    /// Adds the ASCII timeline of a violation, fitted to the available width.
-    pub fn timeline(&mut self, violation: &Violation, indent: usize) {
-        // Even without a width limit, the timeline must stay readable.
-        let width = self.available_width(indent).min(MAX_TIMELINE_WIDTH);
-        for line in render_timeline(violation, width) {
-            let line = format!("{}{line}", " ".repeat(indent));
-            self.line(line.trim_end());
-        }
-    }
-
     /// Adds `name: value` without wrapping, so that a path or command can be copied.
-    pub fn field(&mut self, name: &str, value: &str) {
-        self.text.push_str(&sanitize(&format!("{name}: {value}")));
-        self.text.push('\n');
+    fn field(&mut self, indent: usize, name: &str, value: &str) {
+        self.line(&sanitize(&format!("{:indent$}{name}: {value}", "")));
     }
 
     /// The number of columns left after an indentation.
-    pub fn available_width(&self, indent: usize) -> usize {
+    fn available_width(&self, indent: usize) -> usize {
         self.look.width.map_or(usize::MAX, |width| {
             usize::from(width).saturating_sub(indent).max(8)
         })
     }
 
     /// Wraps the text in this SGR code, if colour is enabled.
-    pub fn style(&self, text: &str, code: &str) -> String {
-        if self.look.colour {
+    fn style(&self, text: &str, code: &str) -> String {
+        if self.look.colour && !code.is_empty() {
             format!("\u{1b}[{code}m{text}\u{1b}[0m")
         } else {
             text.to_string()
@@ -160,14 +248,12 @@ impl TerminalWriter {
 
     /// Adds a table under its title, unless it is empty.
     pub fn sheet(&mut self, sheet: &ReportTable) {
-        if !sheet.rows.is_empty() {
-            self.title(sheet.title);
-            self.rows(sheet);
+        if sheet.rows.is_empty() {
+            return;
         }
-    }
-
-    /// Adds a table without its title.
-    pub fn rows(&mut self, sheet: &ReportTable) {
+        if !sheet.title.is_empty() {
+            self.title(sheet.title);
+        }
         let mut table = self.table(&sheet.header);
         for row in &sheet.rows {
             table.add_row(row.iter().map(|entry| self.cell(entry)));
@@ -188,6 +274,7 @@ impl TerminalWriter {
             Tone::Doubt => Some(Color::Yellow),
             Tone::Bad => Some(Color::Red),
             Tone::Faint => Some(Color::DarkGrey),
+            Tone::Accent => Some(Color::Cyan),
         };
         match colour.filter(|_| self.look.colour) {
             Some(colour) => cell.fg(colour),
@@ -273,7 +360,7 @@ fn display_width(line: &str) -> usize {
 }
 
 /// Splits at spaces into lines of at most `width` columns; a longer word is cut.
-pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
+pub(in crate::report) fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = String::new();
     let mut used = 0;
