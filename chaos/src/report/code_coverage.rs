@@ -216,7 +216,13 @@ impl CodeCoverage {
                 for function in functions {
                     let (label, position) =
                         (function.reached.label(), function.definition.position());
-                    let name = short_name(function.name_in_plans());
+                    let full = &function.definition.function;
+                    let name = match &function.selector {
+                        Some(selector) => selector.clone(),
+                        // Its parameters tell an overload from the others.
+                        None if full.contains("::") => full.clone(),
+                        None => short_name(full),
+                    };
                     out.line(sanitize(&format!("  {label:<16}  {name}  {position}")).trim_end());
                 }
             }
@@ -236,7 +242,7 @@ impl CodeCoverage {
 
     /// A tracefile with the first line of each observable function; empty without source locations.
     pub fn lcov(&self) -> String {
-        let mut files = BTreeMap::<&str, BTreeMap<&str, (u32, bool)>>::new();
+        let mut files = BTreeMap::<&str, BTreeMap<String, (u32, bool)>>::new();
         for FunctionCoverage {
             definition,
             reached,
@@ -248,12 +254,12 @@ impl CodeCoverage {
             .filter(|it| it.reached != Reached::NotObservable)
         {
             if let (Some(file), Some(line @ 1..)) = (&definition.file, definition.line) {
-                files
-                    .entry(file)
-                    .or_default()
-                    .entry(&definition.function)
-                    .or_insert((line, false))
-                    .1 |= *reached != Reached::Never;
+                let (functions, name) = (files.entry(file).or_default(), &definition.function);
+                let name = match functions.get(name) {
+                    Some(&(other, _)) if other != line => format!("{name}:{line}"),
+                    _ => name.clone(),
+                };
+                functions.entry(name).or_insert((line, false)).1 |= *reached != Reached::Never;
             }
         }
         let mut out = String::new();

@@ -1,5 +1,6 @@
 //! Code coverage: the functions that the servers reached, in a run or a search.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,17 @@ pub struct FunctionCoverage {
 impl FunctionCoverage {
     pub(crate) fn name_in_plans(&self) -> &String {
         self.selector.as_ref().unwrap_or(&self.definition.function)
+    }
+
+    /// What its copies share. Only their lines tell the closures of a Rust function apart.
+    fn identity(&self) -> (&str, Option<&str>, Option<&str>, Option<u32>) {
+        let SourceLocation {
+            function,
+            file,
+            line,
+        } = &self.definition;
+        let line = line.filter(|_| function.ends_with("{{closure}}"));
+        (function, file.as_deref(), self.selector.as_deref(), line)
     }
 }
 
@@ -186,7 +198,8 @@ impl CodeCoverage {
         }
     }
 
-    /// The functions of one release by origin and unit. One without a unit is listed under its executable.
+    /// The functions of one release by origin and unit. One without a unit is listed under its executable. Of the copies of a function,
+    /// that which got furthest stands for all.
     pub(crate) fn by_unit(
         &self,
         release: Release,
@@ -209,6 +222,10 @@ impl CodeCoverage {
                     .or_default()
                     .push(function);
             }
+        }
+        for functions in units.values_mut() {
+            functions.sort_by_key(|function| (function.identity(), Reverse(function.reached)));
+            functions.dedup_by_key(|function| function.identity());
         }
         units
     }

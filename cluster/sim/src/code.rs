@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::symbols::innermost_own;
+
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct CoverageOptions {
     /// Whether to record sites as well as functions.

@@ -41,7 +41,7 @@ impl Symbols {
         let definitions = &definitions;
         let owners = shared.flat_map(|((file, line), starts)| {
             starts.into_iter().filter(move |start| {
-                definitions[start].file.as_deref() == Some(file)
+                definitions[start].file.as_ref() == Some(&file)
                     && definitions[start].line <= Some(line)
             })
         });
@@ -87,7 +87,6 @@ impl Symbols {
                 || observable.count() < function.bodies.len()
                 || inlined_by_lines.contains(&start)
                 || inlined.contains_key(dwarf_name.as_ref().unwrap_or(&function.name));
-            entry.selector = self.selector(index);
             names.extend(dwarf_name);
             catalog.push(entry);
         }

@@ -119,7 +119,26 @@ impl Symbols {
             .map(String::as_str)
     }
 
+    /// The numbers go on through the closures that share a name.
     pub fn sites(&self, function: usize) -> Vec<Site> {
+        let earlier = (self.namesakes(&self.functions[function].name).start..function)
+            .filter(|&other| self.functions[other].is_unnumbered_closure());
+        let first: usize = earlier
+            .map(|other| self.site_instructions(other).len())
+            .sum();
+        let sites = self.site_instructions(function).into_iter();
+        sites
+            .zip(first as u32 + 1..)
+            .map(|((address, synchronizes), number)| Site {
+                number,
+                address,
+                synchronizes,
+            })
+            .collect()
+    }
+
+    /// The address of each site of a function, and whether it synchronizes.
+    pub(super) fn site_instructions(&self, function: usize) -> Vec<(u64, bool)> {
         let instructions = Vec::from_iter(
             self.functions[function]
                 .bodies
@@ -144,14 +163,7 @@ impl Symbols {
             };
             Some((it.ip(), synchronizes))
         });
-        sites
-            .zip(1..)
-            .map(|((address, synchronizes), number)| Site {
-                number,
-                address,
-                synchronizes,
-            })
-            .collect()
+        sites.collect()
     }
 
     /// The starts of the functions that any code or data refers to.

@@ -13,6 +13,8 @@ use super::{MAX_BYTES, names};
 use crate::code::Frame;
 
 type Reader = EndianRcSlice<LittleEndian>;
+/// The number of a unit, and the offset of a function's description in it.
+type InstanceKey = (usize, usize);
 
 pub struct Dwarf {
     sections: Arc<gimli::Dwarf<Reader>>,
@@ -52,7 +54,7 @@ impl Dwarf {
                 .location
                 .as_ref()
                 .and_then(|it| it.file)
-                .map(str::to_owned),
+                .map(normalize),
             line: frame.location.and_then(|it| it.line),
         });
         Some(frames.collect())
@@ -64,13 +66,15 @@ impl Dwarf {
     }
 
     /// The address, file and line of each row of the line tables.
-    pub fn lines(&self) -> impl Iterator<Item = (u64, &str, u32)> {
+    pub fn lines(&self) -> impl Iterator<Item = (u64, String, u32)> {
         let rows = self
             .context
             .find_location_range(0, u64::MAX)
             .into_iter()
             .flatten();
-        rows.filter_map(|(address, _, location)| Some((address, location.file?, location.line?)))
+        rows.filter_map(|(address, _, location)| {
+            Some((address, normalize(location.file?), location.line?))
+        })
     }
 
     fn units(&self) -> impl Iterator<Item = gimli::Unit<Reader>> {
@@ -79,36 +83,75 @@ impl Dwarf {
             .flat_map(|header| self.sections.unit(header))
     }
 
-    /// The functions that were inlined at the wanted addresses, each with the address of one instance.
-    pub fn inlined(&self, is_wanted: &dyn Fn(u64) -> bool) -> BTreeMap<String, u64> {
-        let mut found = BTreeMap::new();
-        for unit in self.units() {
-            let (mut entries, mut origins) = (unit.entries(), BTreeSet::new());
+    /// Visits the first address of each inlined instance, with a key that the instances of one function share.
+    fn visit_instances(&self, visit: &mut dyn FnMut(u64, InstanceKey)) {
+        for (number, unit) in self.units().enumerate() {
+            let mut entries = unit.entries();
             while let Ok(Some((_, entry))) = entries.next_dfs() {
                 if entry.tag() != gimli::DW_TAG_inlined_subroutine {
                     continue;
                 }
-                let first = self
-                    .sections
-                    .die_ranges(&unit, entry)
-                    .and_then(|mut ranges| ranges.next());
-                let Ok(Some(gimli::Range {
-                    begin: address @ 1..,
-                    ..
-                })) = first
-                else {
-                    continue;
+                let ranges = self.sections.die_ranges(&unit, entry);
+                let origin = match entry.attr_value(gimli::DW_AT_abstract_origin) {
+                    Ok(Some(gimli::AttributeValue::UnitRef(origin))) => origin,
+                    _ => entry.offset(),
                 };
-                if !is_wanted(address)
-                    || matches!(entry.attr_value(gimli::DW_AT_abstract_origin), Ok(Some(gimli::AttributeValue::UnitRef(origin))) if !origins.insert(origin))
+                // GCC begins some instances with an empty range.
+                let mut ranges = ranges
+                    .into_iter()
+                    .flat_map(|mut ranges| std::iter::from_fn(move || ranges.next().ok()?));
+                if let Some(range) = ranges.find(|range| 0 < range.begin && range.begin < range.end)
                 {
-                    continue;
-                }
-                for frame in self.frames(address).into_iter().flatten().rev().skip(1) {
-                    found.entry(frame.function).or_insert(address);
+                    visit(range.begin, (number, origin.0));
                 }
             }
         }
+    }
+
+    /// The functions that were inlined at an address.
+    fn inlined_at(&self, address: u64) -> impl Iterator<Item = String> {
+        let frames = self.frames(address).into_iter().flatten();
+        frames.rev().skip(1).map(|frame| frame.function)
+    }
+
+    /// The functions that were inlined at the wanted addresses, each with the address of one instance.
+    pub fn inlined(&self, is_wanted: &dyn Fn(u64) -> bool) -> BTreeMap<String, u64> {
+        let (mut found, mut seen) = (BTreeMap::new(), BTreeSet::new());
+        self.visit_instances(&mut |address, key| {
+            if is_wanted(address) && seen.insert(key) {
+                for function in self.inlined_at(address) {
+                    found.entry(function).or_insert(address);
+                }
+            }
+        });
         found
     }
+
+    /// An address in each inlined instance of a function, and perhaps others.
+    pub fn instances(&self, wanted: &str) -> Vec<u64> {
+        let (mut found, mut is_wanted) = (Vec::new(), BTreeMap::new());
+        self.visit_instances(&mut |address, key| {
+            let has_name = || self.inlined_at(address).any(|name| name == wanted);
+            found.extend(
+                is_wanted
+                    .entry(key)
+                    .or_insert_with(has_name)
+                    .then_some(address),
+            );
+        });
+        found
+    }
+}
+
+/// A path without `.` and `dir/..`, so that each way to include a header gives the same.
+fn normalize(path: &str) -> String {
+    let mut components = Vec::new();
+    for component in path.split('/') {
+        match (components.last(), component) {
+            (Some(_), ".") => {}
+            (Some(&last), "..") if !matches!(last, "" | "." | "..") => _ = components.pop(),
+            _ => components.push(component),
+        }
+    }
+    components.join("/")
 }

@@ -173,11 +173,11 @@ impl Elf {
         } else {
             file.dynamic_symbols()
         };
-        let mut source = "";
+        let (mut source, mut units) = ("", 0);
         let functions = symbols.filter_map(|symbol| {
             let (raw, start) = (symbol.name().ok()?, symbol.address());
             if symbol.kind() == SymbolKind::File {
-                source = raw;
+                (source, units) = (raw, units + 1);
             }
             let unnumbered = raw.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
             let limit = match unwound.range(..=start).next_back() {
@@ -195,15 +195,23 @@ impl Elf {
                 start..start.checked_add(symbol.size())?.min(limit),
             );
             let is_c = C_EXTENSIONS.iter().any(|end| source.ends_with(end));
-            Some(Function {
+            let is_static = symbol.is_local() && is_c;
+            let is_inner = raw.contains(".part.") || (name.contains("::~") && !raw.contains("D0E"));
+            let mut function = Function {
                 unit: names::namespace(&name),
                 name,
-                source: String::from_iter((symbol.is_local() && is_c).then_some(source)),
+                source: String::from_iter(is_static.then_some(source)),
+                scope: if is_static { units } else { 0 },
                 is_clone: raw.contains('.'),
-                inner_starts: Vec::from_iter(raw.contains(".part.").then_some(start)),
+                inner_starts: Vec::from_iter(is_inner.then_some(start)),
                 bodies: vec![body],
                 ..Function::default()
-            })
+            };
+            // Link-time optimization loses the translation units.
+            if function.is_unnumbered_closure() || raw.contains(".lto_priv.") {
+                function.scope = start;
+            }
+            Some(function)
         });
         functions.take(MAX_FUNCTIONS + 1).collect()
     }

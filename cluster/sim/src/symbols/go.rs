@@ -332,6 +332,18 @@ impl LineTable {
         found
     }
 
+    /// An address in each inlined instance of a function.
+    pub fn instances(&self, elf: &Elf, wanted: &str) -> Vec<u64> {
+        let instances = self.records.iter().flat_map(|record| {
+            let calls = self.inline_indexes(elf, record);
+            calls.filter_map(move |(code, index)| {
+                Some((self.inlined_call(elf, record, index)?.0, code.start))
+            })
+        });
+        let named = instances.filter(|(name, _)| names::without_type_arguments(name) == wanted);
+        named.map(|(_, address)| address).collect()
+    }
+
     /// The bytes between the stack pointer and the return address.
     pub fn frame_size(&self, elf: &Elf, address: u64) -> Option<u32> {
         self.value_at(elf, self.record_at(address)?, PCSP, address)

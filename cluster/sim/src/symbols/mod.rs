@@ -15,7 +15,7 @@ mod selection;
 mod tests;
 mod unwind;
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -27,6 +27,7 @@ use elf::Elf;
 use go::LineTable;
 pub use names::{closest, matching};
 use origin::Origins;
+pub use selection::innermost_own;
 pub use unwind::Registers;
 
 /// A file is held in memory.
@@ -40,6 +41,8 @@ pub struct Function {
     unit: String,
     /// The name of the source file, which the symbol table has for static functions and clones. Otherwise empty.
     source: String,
+    /// Tells apart the functions of one name: those of different translation units, and Rust's closures, which have no numbers.
+    scope: u64,
     /// By its name. `None` if that is reserved for the toolchain, which some programs ignore.
     origin: Option<Origin>,
     is_go: bool,
@@ -47,7 +50,8 @@ pub struct Function {
     is_clone: bool,
     /// Generic and cloned functions have several.
     bodies: Vec<Range<u64>>,
-    /// The starts of the bodies that another body calls to do the work: GCC's `.part.0`, and Go's shaped instances.
+    /// The starts of the bodies that another body calls to do the work: GCC's `.part.0`, Go's shaped instances, and a destructor
+    /// that does not free its object.
     inner_starts: Vec<u64>,
 }
 
@@ -57,6 +61,8 @@ pub struct Symbols {
     go: Option<LineTable>,
     dwarf: OnceCell<Option<Dwarf>>,
     inlined: OnceCell<BTreeMap<String, u64>>,
+    /// The sites in the inlined instances of each name that a plan has used.
+    inlined_sites: RefCell<BTreeMap<String, Vec<u64>>>,
     catalog: OnceCell<Vec<CatalogEntry>>,
     origins: Origins,
     /// In the order of their names.
@@ -129,6 +135,7 @@ impl Symbols {
             go,
             dwarf: OnceCell::new(),
             inlined: OnceCell::new(),
+            inlined_sites: RefCell::default(),
             catalog: OnceCell::new(),
             origins,
             functions,
@@ -218,13 +225,14 @@ impl Symbols {
             .is_some_and(|it| it.1.len() > 1)
     }
 
+    fn index_at(&self, address: u64) -> Option<usize> {
+        let index = self.starts.range(..=address).next_back()?.1[0];
+        let mut bodies = self.functions[index].bodies.iter();
+        bodies.any(|body| body.contains(&address)).then_some(index)
+    }
+
     fn function_at(&self, address: u64) -> Option<&Function> {
-        let function = &self.functions[self.starts.range(..=address).next_back()?.1[0]];
-        function
-            .bodies
-            .iter()
-            .any(|it| it.contains(&address))
-            .then_some(function)
+        self.index_at(address).map(|index| &self.functions[index])
     }
 
     fn dwarf(&self) -> Option<&Dwarf> {
@@ -257,8 +265,13 @@ impl Symbols {
 }
 
 impl Function {
-    fn key(&self) -> (&str, &str) {
-        (&self.name, &self.source)
+    fn key(&self) -> (&str, u64) {
+        (&self.name, self.scope)
+    }
+
+    /// Whether its name stands for all closures of a Rust function.
+    fn is_unnumbered_closure(&self) -> bool {
+        self.name.ends_with("{{closure}}")
     }
 
     /// Whether it is a function of the standard library into which compilers inline the body of a thread or a closure.

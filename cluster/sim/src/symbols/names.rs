@@ -51,9 +51,12 @@ pub fn package(name: &str) -> &str {
 /// The first two levels of the modules, namespaces and types around a function.
 pub fn namespace(name: &str) -> String {
     let mut levels = path(name);
-    // The implementation of a Rust trait for a primitive or generic type belongs to the trait's crate.
+    // By Rust's orphan rule, the implementation of a trait for a standard or generic type belongs to the trait's crate.
+    let is_standard = levels
+        .first()
+        .is_some_and(|root| ["std", "core", "alloc"].contains(root));
     if let Some((own, implemented)) = name.split_once(" as ")
-        && !own.contains("::")
+        && (is_standard || !own.contains("::"))
     {
         levels = path(implemented);
     }
@@ -107,14 +110,26 @@ pub fn matching<'a>(
         .filter(|_| wanted.trim_end_matches(" const").ends_with(')'))
         .map_or("", |at| &wanted[at..]);
     match end.last() {
-        Some(last) if exact.is_empty() => names
-            .enumerate()
-            .filter(|(_, name)| {
+        Some(last) if exact.is_empty() => {
+            let mut found = Vec::from_iter(names.enumerate().filter(|(_, name)| {
                 name.contains(last) && name.contains(parameters) && path(name).ends_with(&end)
-            })
-            .collect(),
+            }));
+            let detail = detail(wanted);
+            if found.iter().any(|(_, name)| name.contains(detail)) {
+                found.retain(|(_, name)| name.contains(detail));
+            }
+            found
+        }
         _ => exact,
     }
+}
+
+/// The part of a name that its path lacks: an operator's symbol, or type arguments.
+fn detail(name: &str) -> &str {
+    let arguments = || name.get(name.find('<')?..=name.rfind('>')?);
+    (name.find("operator").map(|at| &name[at..]))
+        .or_else(arguments)
+        .unwrap_or_default()
 }
 
 /// The names that resemble `wanted` most.
@@ -190,6 +205,24 @@ mod tests {
     }
 
     #[test]
+    fn type_arguments_and_operators_tell_functions_apart() {
+        let names = [
+            "kv::encode<long>(long)",
+            "kv::encode<int>(int)",
+            "kv::Log::operator<(kv::Log&)",
+            "kv::Log::operator()(int)",
+        ];
+        for (wanted, expected) in [
+            ("encode<long>", &[0][..]),
+            ("encode", &[0, 1]),
+            ("Log::operator<", &[2]),
+        ] {
+            let found = matching(names.into_iter(), wanted);
+            assert_eq!(Vec::from_iter(found.iter().map(|found| found.0)), expected);
+        }
+    }
+
+    #[test]
     fn a_name_without_ordinals_matches_every_closure_of_its_function() {
         let names = [
             "kv2.serve.func1",
@@ -219,5 +252,9 @@ mod tests {
             assert_eq!((&*demangle(symbol), &*namespace(name)), (name, unit));
         }
         assert_eq!(namespace("<&T as core::fmt::Debug>::fmt"), "core::fmt");
+        assert_eq!(
+            namespace("<alloc::vec::Vec<T> as kv::Log>::sync"),
+            "kv::Log"
+        );
     }
 }

@@ -6,6 +6,7 @@ use memchr::memmem;
 use object::{Object, ObjectSymbol};
 
 use super::elf::Elf;
+use super::names;
 use crate::code::Origin;
 
 /// A dynamic symbol of each runtime.
@@ -32,6 +33,13 @@ const TOOLCHAIN_PREFIXES: &str =
     "_GLOBAL_ _start _dl_ _IO_ _Unwind_ __libc_ __static_init __gnu_cxx __cxx __rust __rdl_ __rg_";
 /// The C functions of Go's runtime, apart from those with `cgo` in their names.
 const CGO_RUNTIME: [&str; 3] = ["crosscall", "fatalf", "threadentry"];
+/// The standard templates that C++ programs specialize for their own types.
+const SPECIALIZED: [&str; 4] = [
+    "std::hash<",
+    "std::less<",
+    "std::equal_to<",
+    "std::formatter<",
+];
 const STANDARD_DIRS: [&str; 7] = [
     "/rustc/",
     "/rust/deps/",
@@ -165,6 +173,7 @@ impl Origins {
                 is_listed(RUST_STANDARD),
                 name.contains("::") && !crates.contains(root),
             ),
+            _ if SPECIALIZED.iter().any(|start| name.starts_with(start)) => return None,
             _ if self.is_static && name.starts_with("__") => return None,
             _ => (root == "std", !is_listed("boost absl google fmt")),
         };
@@ -174,6 +183,14 @@ impl Origins {
             _ => Origin::Dependency,
         })
     }
+}
+
+/// Whether a frame of a stack is known to be the program's own code. With `-trimpath`, only a version marks a Go dependency.
+pub fn is_own(function: &str, file: &str) -> bool {
+    let root = names::package(function).split('/').next();
+    let is_go_library = file.ends_with(".go")
+        && (file.contains("@v") || GO_STANDARD.split(' ').any(|listed| Some(listed) == root));
+    !is_go_library && by_file(file) == Origin::Own
 }
 
 /// The origin of a function that is not written in Go, by its source file.

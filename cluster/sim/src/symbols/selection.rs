@@ -3,16 +3,31 @@
 //! A function is its code. Several may have one name: static functions of different source files, which `wal.c:compact` tells
 //! apart as in GDB, and copies of one function, such as a compiler's clones or the instances of a header's function.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
-use super::{Symbols, names};
-use crate::code::Location;
+use super::{Symbols, names, origin};
+use crate::code::{Frame, Location};
 
 /// Splits `wal.c:compact`. The file is empty for a function that has none.
-fn split_file(wanted: &str) -> Option<(&str, &str)> {
-    let (file, name) = wanted.split_once(':')?;
-    let is_file = file.is_empty() || (file.contains('.') && !file.contains(['(', '<', '[', '{']));
-    (is_file && !name.starts_with(':')).then_some((file, name))
+fn split_file(wanted: &str) -> (Option<&str>, &str) {
+    let is_file = |file: &str| {
+        file.is_empty() || (file.contains('.') && !file.contains(['(', '<', '[', '{']))
+    };
+    match wanted.split_once(':') {
+        Some((file, name)) if is_file(file) && !name.starts_with(':') => (Some(file), name),
+        _ => (None, wanted),
+    }
+}
+
+/// The innermost function of the program's own that was inlined at a site of `wanted`. `stack` is that of a thread at the site.
+pub fn innermost_own<'a>(stack: &'a [Frame], wanted: &str) -> Option<&'a str> {
+    let functions = stack.iter().map(|frame| frame.function.as_str());
+    let &(depth, _) = names::matching(functions, split_file(wanted).1).first()?;
+    let is_own = |frame: &&Frame| {
+        (frame.file.as_ref()).is_some_and(|file| origin::is_own(&frame.function, file))
+    };
+    Some(&stack[..depth].iter().find(is_own)?.function)
 }
 
 /// Whether `end` consists of the last components of a path.
@@ -24,8 +39,7 @@ fn has_end(path: &str, end: &str) -> bool {
 impl Symbols {
     /// The functions that a plan's name means.
     pub fn select(&self, wanted: &str) -> Vec<usize> {
-        let (file, name) =
-            split_file(wanted).map_or((None, wanted), |(file, name)| (Some(file), name));
+        let (file, name) = split_file(wanted);
         let named = names::matching(self.names(), name).into_iter();
         let is_in_file = |index: &usize| file.is_none_or(|file| has_end(&self.path(*index), file));
         named.map(|(index, _)| index).filter(is_in_file).collect()
@@ -37,11 +51,10 @@ impl Symbols {
         (self.definition(function).file).unwrap_or_else(|| function.source.clone())
     }
 
-    /// The functions that have the name of this one.
-    fn namesakes(&self, function: usize) -> Range<usize> {
-        let name = &self.functions[function].name;
-        self.functions.partition_point(|other| other.name < *name)
-            ..self.functions.partition_point(|other| other.name <= *name)
+    /// The functions that have a name.
+    pub(super) fn namesakes(&self, name: &str) -> Range<usize> {
+        self.functions.partition_point(|other| *other.name < *name)
+            ..self.functions.partition_point(|other| *other.name <= *name)
     }
 
     /// Whether two functions of one name have the same definition. Without debug information, only their code can tell.
@@ -50,6 +63,7 @@ impl Symbols {
         let length = |body: &Range<u64>| body.end - body.start;
         match self.definition(one).file.zip(self.definition(other).file) {
             Some((file, other_file)) => file == other_file,
+            None if one.is_unnumbered_closure() => true,
             None if one.is_clone || other.is_clone => {
                 one.source.is_empty() || other.source.is_empty()
             }
@@ -57,21 +71,63 @@ impl Symbols {
         }
     }
 
-    /// The name with the shortest end of its file's path that selects a function, if its name alone does not.
-    pub fn selector(&self, function: usize) -> Option<String> {
-        let others = self.namesakes(function);
+    /// The name with the shortest end of its file's path that selects a function, if its name alone does not. `companions`
+    /// are the other executables of its release.
+    pub fn selector(&self, function: usize, companions: &[&Symbols]) -> Option<String> {
+        let name = &self.functions[function].name;
+        let others = self.namesakes(name);
         let others = others.filter(|&other| other != function && !self.are_copies(function, other));
-        let others = Vec::from_iter(others.map(|other| self.path(other)));
+        let mut others = Vec::from_iter(others.map(|other| self.path(other)));
+        for companion in companions {
+            for other in &companion.functions[companion.namesakes(name)] {
+                let own = self.definition(&self.functions[function]).file;
+                let files = own.zip(companion.definition(other).file);
+                others.extend(
+                    files
+                        .filter(|(own, file)| own != file)
+                        .map(|(_, file)| file),
+                );
+            }
+        }
         let path = (!others.is_empty()).then(|| self.path(function))?;
         let mut ends = path
             .rmatch_indices('/')
             .map(|(slash, _)| &path[slash + 1..]);
         let end = ends.find(|end| !others.iter().any(|other| has_end(other, end)));
-        Some(format!(
-            "{}:{}",
-            end.unwrap_or(&path),
-            self.functions[function].name
-        ))
+        Some(format!("{}:{name}", end.unwrap_or(&path)))
+    }
+
+    /// The sites in the instances of a function that were inlined into others. An edit can change where that happens.
+    pub fn inlined_sites(&self, wanted: &str) -> Vec<u64> {
+        let mut known = self.inlined_sites.borrow_mut();
+        let sites = known.entry(wanted.to_owned());
+        sites
+            .or_insert_with(|| self.find_inlined_sites(wanted))
+            .clone()
+    }
+
+    fn find_inlined_sites(&self, wanted: &str) -> Vec<u64> {
+        let (file, name) = split_file(wanted);
+        let mut sites = Vec::new();
+        for (_, name) in names::matching(self.inlined().keys().map(String::as_str), name) {
+            let go = self.go.iter().map(|table| table.instances(&self.elf, name));
+            let instances = go.chain(self.dwarf().map(|dwarf| dwarf.instances(name)));
+            let callers = instances
+                .flatten()
+                .filter_map(|address| self.index_at(address));
+            let is_wanted = |frame: &Frame| {
+                let path = frame.file.as_deref().unwrap_or_default();
+                frame.function == name && file.is_none_or(|file| has_end(path, file))
+            };
+            for caller in BTreeSet::from_iter(callers) {
+                let addresses = self
+                    .site_instructions(caller)
+                    .into_iter()
+                    .map(|site| site.0);
+                sites.extend(addresses.filter(|&site| self.frames(site).iter().any(is_wanted)));
+            }
+        }
+        sites
     }
 
     /// The instructions of a location, except in code that several functions share. The entry stands for the sites of a function
@@ -84,6 +140,9 @@ impl Symbols {
             let sites = functions.clone().flat_map(|function| self.sites(function));
             let sites = sites.filter(|site| wanted.is_none_or(|number| number == site.number));
             found.extend(sites.map(|site| site.address));
+        }
+        if let Location::Site(name, None) = location {
+            found.extend(self.inlined_sites(name));
         }
         if found.is_empty() && !matches!(location, Location::Site(_, Some(_))) {
             found.extend(functions.flat_map(|function| self.entries(function)));

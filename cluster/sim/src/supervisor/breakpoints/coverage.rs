@@ -121,11 +121,17 @@ impl Breakpoints {
         let programs = self.residents().filter_map(|program| {
             let (options, symbols) = self.coverage.as_ref().zip(program.symbols())?;
             let checksum = symbols.checksum();
-            let catalog = if options.known.contains(&checksum) {
+            let mut catalog = if options.known.contains(&checksum) {
                 Vec::new()
             } else {
                 symbols.catalog().to_vec()
             };
+            let companions = self.companions(program);
+            for (function, entry) in catalog.iter_mut().enumerate().take(symbols.functions.len()) {
+                if entry.origin != Origin::Standard {
+                    entry.selector = symbols.selector(function, &companions);
+                }
+            }
             Some(Coverage {
                 path: program.path.clone(),
                 checksum,

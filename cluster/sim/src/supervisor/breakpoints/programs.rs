@@ -148,6 +148,16 @@ impl Breakpoints {
         self.programs.iter().filter(|it| it.is_resident)
     }
 
+    /// The other executables of a program's release.
+    pub(super) fn companions(&self, program: &Program) -> Vec<&Symbols> {
+        let others = self.programs.iter().filter(|other| {
+            other.is_executed
+                && other.is_current == program.is_current
+                && other.path != program.path
+        });
+        others.filter_map(Program::symbols).collect()
+    }
+
     /// The instructions that `find` selects in each executable.
     pub(super) fn code_points(&self, find: &dyn Fn(&Symbols) -> Vec<u64>) -> BTreeSet<Point> {
         let programs = self.programs.iter().enumerate();
@@ -173,18 +183,17 @@ impl Breakpoints {
         let Some(wanted) = location.function() else {
             return Reply::Done;
         };
-        let symbols = self
-            .programs
-            .iter()
-            .filter(|it| it.is_executed)
-            .filter_map(Program::symbols);
+        let executed = self.programs.iter().filter(|program| program.is_executed);
+        let programs = executed.filter_map(|program| Some((program, program.symbols()?)));
+        let symbols = programs.clone().map(|(_, symbols)| symbols);
         let (mut found, mut is_exact) = (BTreeSet::new(), false);
-        for symbols in symbols.clone() {
+        for (program, symbols) in programs {
+            let companions = self.companions(program);
             for function in symbols.select(wanted) {
                 let name = &symbols.functions[function].name;
                 let is_closure = without_ordinals(name) == wanted && name != wanted;
                 is_exact |= is_closure || wanted.ends_with(name);
-                found.insert(match symbols.selector(function) {
+                found.insert(match symbols.selector(function, &companions) {
                     _ if is_closure => wanted.to_owned(),
                     selector => selector.unwrap_or_else(|| name.clone()),
                 });
@@ -201,6 +210,7 @@ impl Breakpoints {
             .find(|it| matches!(it.content, Content::Unreadable(_)))
             .and_then(Program::limitation);
         match (found.len(), location) {
+            (0 | 1, Location::Site(_, None)) if !self.points(location).is_empty() => Reply::Done,
             (0, _) => unreadable.map_or_else(
                 || Reply::Unresolved(self.why_unknown(wanted)),
                 Reply::Unreadable,
