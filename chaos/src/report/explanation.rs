@@ -30,7 +30,7 @@ impl Explanation {
         let without_events = self.events.is_empty().then(|| {
             match failing.min(passing) < Explanation::MIN_COMPARED {
                 true => format!(
-                    "too few runs to compare their events: {failing} failing, {passing} passing; minimize for longer"
+                    "too few runs to compare their events: {failing} failing and {passing} passing with seeds of their own; minimize for longer"
                 ),
                 false => format!(
                     "no event sets {failing} failing runs apart from {passing} passing runs"

@@ -1,5 +1,7 @@
 //! The report of a run: a document for people, and JSON for machines.
 
+use std::path::Path;
+
 use serde::Serialize;
 
 use paxosctl_judge::OrderBy;
@@ -13,8 +15,10 @@ use super::table::{self, ReportTable, Tone};
 use super::text::count;
 use super::{key_events, phrases, run_summary, stacks};
 use crate::check_spec::Tag;
+use crate::plan::shell_quote;
 use crate::result::{
-    CheckResult, Outcome, Reason, RunResult, SCHEMA_VERSION, Verdict, Violation, titled,
+    CheckResult, Explanation, Outcome, Reason, RunResult, SCHEMA_VERSION, Verdict, Violation,
+    titled,
 };
 
 /// Indented JSON, with a line feed at the end.
@@ -88,7 +92,15 @@ impl RunResult {
             }
         }
         if let Some(command) = shrink_command(self) {
-            pointers.field(0, "minimize", Value::Command(command));
+            let plan =
+                Path::new(self.run_dir.as_deref().unwrap_or_default()).join(Explanation::PLAN_FILE);
+            if plan.is_file() {
+                let plan = shell_quote(&plan.display().to_string());
+                let command = format!("paxosctl keep {plan} --name NAME");
+                pointers.field(0, "keep as a test", Value::Command(command));
+            } else {
+                pointers.field(0, "minimize", Value::Command(command));
+            }
         }
         Document {
             headline: self.headline(),

@@ -38,6 +38,8 @@ pub struct Explanation {
 impl Explanation {
     /// The directory of the run of `shrunk.yaml`, beside that file.
     pub const RUN_DIR: &str = "minimized";
+    /// The minimized plan, beside that directory.
+    pub const PLAN_FILE: &str = "shrunk.yaml";
     /// Events are compared only if this many runs failed, and as many passed.
     pub(crate) const MIN_COMPARED: u32 = 4;
 }

@@ -53,8 +53,15 @@ impl RunResult {
                 known.frames == stack.frames
                     && (!stack.frames.is_empty() || known.thread == stack.thread)
             };
-            if !distinct.iter().any(is_same) {
-                distinct.push(stack);
+            match distinct.iter().position(is_same) {
+                None => distinct.push(stack),
+                // Of equal stacks, one before the violation is the likelier cause.
+                Some(known)
+                    if stack.at_us <= violated_us && violated_us < distinct[known].at_us =>
+                {
+                    distinct[known] = stack;
+                }
+                Some(_) => {}
             }
         }
         distinct

@@ -9,8 +9,8 @@ mod runner;
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::chat::sim::{self, PlantedBug, SimOptions};
-use paxosctl_engine::plan::{Plan, TrafficAction};
-use paxosctl_engine::result::{FailureSignature, RunResult};
+use paxosctl_engine::plan::{Plan, TrafficAction, shell_quote};
+use paxosctl_engine::result::{Explanation, FailureSignature, RunResult};
 use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::shrink::{Budget, ShrinkResult, StopReason, shrink, target_check};
 use paxosctl_engine::under_test::ExecutionMode;
@@ -26,7 +26,7 @@ pub(super) use processes::{MinimizeOptions, minimize_run, without_traffic_minimu
 pub(super) use rate::{Measured, Reference, programs_checksum, sample_rate};
 
 /// File name of the shrunk plan in the run directory.
-pub(super) const SHRUNK_FILE: &str = "shrunk.yaml";
+pub(super) const SHRUNK_FILE: &str = Explanation::PLAN_FILE;
 
 /// Maximum simulated runs per search, and the number of seeds tried per candidate plan.
 pub(super) const MAX_SIMULATED_RUNS: u32 = 3000;
@@ -45,7 +45,10 @@ impl ShrinkRequest {
     /// # Errors
     /// The directory is not a saved run, or the run has no violation.
     pub(super) fn new(args: ShrinkArgs) -> Result<ShrinkRequest, Failure> {
-        let dir = RunDir::open(&args.run_dir)?;
+        // The printed commands must still work after a later run has moved `latest`.
+        let target = args.run_dir.read_link().ok();
+        let target = target.map(|target| args.run_dir.with_file_name("").join(target));
+        let dir = RunDir::open(target.as_ref().unwrap_or(&args.run_dir))?;
         let plan = check_run::saved_plan(&dir)?;
         let result = saved_result(&dir)?;
         if result.violated().next().is_none() {
@@ -125,13 +128,23 @@ pub(super) fn deterministic(
     plan: &Plan,
     result: &RunResult,
     interrupt: &Interrupt,
+    is_verbose: bool,
 ) -> Result<String, Failure> {
     let options = MinimizeOptions {
         time: std::time::Duration::from_secs(60),
         check: target_check(result, plan).map(str::to_owned),
         ..MinimizeOptions::for_mode(result.world)
     };
-    minimize_run(dir, &options, &|| interrupt.is_set(), &mut |_| {}).map(|found| found.text)
+    let found = minimize_run(dir, &options, &|| interrupt.is_set(), &mut |_| {})?;
+    let explained = dir.path().join(Explanation::RUN_DIR);
+    Ok(match found.path {
+        Some(_) if !is_verbose && explained.is_dir() => format!(
+            "\nminimized: {}\nits explanation: paxosctl report {}\n",
+            found.summary,
+            shell_quote(&explained.display().to_string())
+        ),
+        _ => found.text,
+    })
 }
 
 /// Shrinks a simulated run, saves the plan in its directory, and describes the result.

@@ -1,7 +1,7 @@
 //! Tests other readings of a violation: that one write took effect twice, or that a failed write took effect.
 //!
 //! A reading adds an indeterminate copy of the write. It must explain the history until the state has been renewed after the stuck
-//! operation, and not beyond, because the same bug may strike again later.
+//! operation, or another write fails, and not beyond, because the same bug may strike again later.
 
 use super::check::is_linearizable;
 use super::explain::{required_value, writes_value};
@@ -46,8 +46,10 @@ impl<'a> Readings<'a> {
             .operations
             .iter()
             .filter(|other| other.called > stuck_at && renews(&other.call));
+        let failed = key.failed.iter().map(|other| other.called);
         let horizon = later
             .filter_map(|other| other.returned)
+            .chain(failed.filter(|&called| called > stuck_at))
             .min()
             .unwrap_or(u64::MAX);
         let prefix = Vec::from_iter(

@@ -94,7 +94,9 @@ fn every_format_states_the_count_and_the_fault_in_its_first_three_lines() {
             result.markdown(),
             RunResult::markdown_of_all(&series, usize::MAX),
         ] {
-            let head = text.lines().take(3).collect::<Vec<&str>>().join("\n");
+            // Markdown does not show its empty lines.
+            let lines = text.lines().filter(|line| !line.is_empty());
+            let head = lines.take(3).collect::<Vec<&str>>().join("\n");
             assert!(
                 head.contains(LOST) && head.contains("f2 (kill s1)"),
                 "{text}"

@@ -32,8 +32,8 @@ pub(in crate::report) struct MarkdownWriter {
     text: String,
     max_bytes: usize,
     omitted: usize,
-    /// The depth of the open list; 0 without one.
-    depth: usize,
+    /// The levels of the open lists, from the outermost.
+    levels: Vec<usize>,
 }
 
 impl MarkdownWriter {
@@ -42,7 +42,7 @@ impl MarkdownWriter {
             text: String::new(),
             max_bytes: max_bytes.saturating_sub(NOTICE_BYTES),
             omitted: 0,
-            depth: 0,
+            levels: Vec::new(),
         }
     }
 
@@ -96,16 +96,17 @@ impl MarkdownWriter {
 
     fn item(&mut self, level: usize, text: &str) {
         // An item that is indented beyond its list would be code.
-        let level = level.min(self.depth);
+        let depth = self.levels.partition_point(|&open| open < level);
         let lines = Vec::from_iter(text.lines().map(escaped)).join("<br>");
-        if self.add(&format!("{}- {lines}\n", "  ".repeat(level))) {
-            self.depth = level + 1;
+        if self.add(&format!("{}- {lines}\n", "  ".repeat(depth))) {
+            self.levels.truncate(depth);
+            self.levels.push(level);
         }
     }
 
     fn end_list(&mut self) {
-        self.text
-            .extend((std::mem::take(&mut self.depth) > 0).then_some('\n'));
+        let is_open = !std::mem::take(&mut self.levels).is_empty();
+        self.text.extend(is_open.then_some('\n'));
     }
 
     /// Adds a table's rows until the text has `until` bytes.
@@ -202,4 +203,19 @@ fn escaped(text: &str) -> String {
         }
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn items_of_one_level_are_siblings() {
+        let (mut blocks, mut page) = (Blocks::default(), MarkdownWriter::new(1000));
+        for (level, text) in [(1, "a"), (2, "b"), (1, "c")] {
+            blocks.text(level, text);
+        }
+        page.write(&blocks);
+        assert_eq!(page.finish(), "- a\n  - b\n- c\n\n");
+    }
 }

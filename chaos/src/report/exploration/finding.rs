@@ -98,7 +98,10 @@ impl Exploration {
                     .for_each(|result| key_events::add_to(out, result));
             }
         }
-        out.table(stacks::table(&finding.stacks, verbosity), true);
+        // The key events have the top of the first stack.
+        if !is_brief {
+            out.table(stacks::table(&finding.stacks, verbosity), true);
+        }
         out.heading("Next steps");
         if let Some((run, _)) = &minimized {
             out.field(1, "minimized run", self.saved_run(run));

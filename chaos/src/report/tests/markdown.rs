@@ -12,7 +12,7 @@ fn failures_come_first_and_the_rest_is_collapsed() {
         "| agreement (replicas agree) | ❌ VIOLATED |",
         "| traffic (enough traffic around faults) | ⚠️ inconclusive |",
         "- agreement 1: slot 5 holds different values",
-        "- s1 holds bob \\#2 \"message 4\"",
+        "\n  - s1 holds bob \\#2 \"message 4\"",
         "<details><summary>",
         "| no-duplicates (no message applied twice) | holds |",
         "<details><summary>Faults</summary>",

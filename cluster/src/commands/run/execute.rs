@@ -433,7 +433,8 @@ impl<'a> Reporter<'a> {
             }
             let dir = RunDir::open(Path::new(dir))?;
             if result.world == ExecutionMode::Deterministic {
-                return shrink::deterministic(&dir, plan, result, self.interrupt);
+                let is_verbose = self.request.reports.verbose();
+                return shrink::deterministic(&dir, plan, result, self.interrupt, is_verbose);
             }
             let runs = shrink::MAX_SIMULATED_RUNS;
             let shrunk =

@@ -60,5 +60,10 @@ fn a_repeated_or_failed_write_is_named_if_it_explains_the_history() {
         "{text}"
     );
     let failed = "0 :invoke :write 1\n0 :fail :write 1\n1 :invoke :read nil\n1 :ok :read 1\n";
-    assert!(reason(failed).ends_with("if the failed write 1 by process 0 took effect."));
+    for text in [
+        failed.to_owned(),
+        failed.to_owned() + &failed.replace(" 1\n", " 2\n"),
+    ] {
+        assert!(reason(&text).ends_with("if the failed write 1 by process 0 took effect."));
+    }
 }
