@@ -1,8 +1,9 @@
-//! A regression test that gets fewer runs than it needs.
+//! A regression test that gets fewer runs than it needs, or whose runs test nothing.
 
 use serde::{Deserialize, Serialize};
 
-use super::{RunResult, Verdict};
+use super::{CheckResult, Outcome, RunResult, Verdict};
+use crate::check_spec::ReasonCode;
 
 /// The runs that a kept plan got from a command, and the number that its `regression` asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +19,18 @@ impl Shortfall {
         format!(
             "warning: {plan} got {runs} of the {needed} runs that it needs, and may have missed its bug"
         )
+    }
+}
+
+impl CheckResult {
+    /// Whether it is inconclusive because the run's operations gave it nothing to compare. Another seed may.
+    pub fn is_vacuous(&self) -> bool {
+        let reason = self.reason_code.as_deref().and_then(ReasonCode::parse);
+        self.outcome == Outcome::Inconclusive
+            && matches!(
+                reason,
+                Some(ReasonCode::NothingCompared | ReasonCode::NoDataAcrossFault)
+            )
     }
 }
 

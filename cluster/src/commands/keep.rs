@@ -8,9 +8,11 @@ use std::ops::Range;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
-use paxosctl_engine::plan::{self, Plan, Project, Regression, Requirement, emit, shell_quote};
+use paxosctl_engine::plan::{
+    self, Failpoint, Plan, Project, Regression, Requirement, emit, shell_quote,
+};
 use paxosctl_engine::report::{Exploration, wrap_text};
-use paxosctl_engine::result::{Explanation, RunResult};
+use paxosctl_engine::result::{Explanation, RunResult, Stack};
 use paxosctl_engine::shrink::flaky::SMALL;
 use paxosctl_engine::shrink::{FailureRate, target_check};
 use paxosctl_engine::under_test::ExecutionMode;
@@ -46,7 +48,7 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         .or(target_check(&result, &shrunk))
         .ok_or_else(|| Failure::Usage(format!("{} is not a violated run", shown(run.path()))))?;
     fs::create_dir_all(&args.into).map_err(|error| Failure::file("create", &args.into, error))?;
-    let kept = plan::parse(&path, &test_plan(&shrunk, &args.name)).map_err(|errors| {
+    let kept = plan::parse(&path, &test_plan(&shrunk, &shrunk, &args.name)).map_err(|errors| {
         note(&format!(
             "the plan would not work in {}; keep it in a checkout that has its system description",
             shown(&args.into)
@@ -77,6 +79,7 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         stop: &|| interrupt.is_set(),
     };
     let trace = reference.trace(&options(result.world, check));
+    let stacks = (result.simulation.as_ref()).map_or(&[][..], |simulation| &simulation.failpoints);
     let mut bench = Bench {
         measure: &|plan, mode, offsets| {
             let measured = measure(&reference, check, plan, mode, offsets);
@@ -84,17 +87,20 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         },
         batch: args.runs.unwrap_or(DEFAULT_RUNS),
         trace: trace.unwrap_or_default(),
+        stacks,
         earlier_rate,
     };
     let best = bench.best_test(shrunk.clone(), result.world)?;
     let test = Regression {
-        runs: Regression::runs_for(best.rate.failed, best.rate.runs).unwrap_or(Regression::CI_RUNS),
+        // A test that never failed needs at least the runs of one that failed once, so that reports warn about it.
+        runs: Regression::runs_for(best.rate.failed.max(1), best.rate.runs)
+            .unwrap_or(Regression::CI_RUNS),
         is_simulated: best.mode.is_virtual(),
     };
     let sentences = reliability(&best, check, test.runs).into_iter();
     let reliability =
         String::from_iter(sentences.map(|it| wrap_text(&it, 0, COMMENT_WIDTH.min(width().into()))));
-    let body = test_plan(&best.plan, &args.name);
+    let body = test_plan(&best.plan, &shrunk, &args.name);
     let event = explanation
         .and_then(|it| it.event_to_require.as_deref())
         .filter(|_| shrunk.system.needs_supervisor());
@@ -108,15 +114,17 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         shown(&path),
         test.runs
     ))?;
-    warn_about_weaknesses(&shrunk, explanation);
+    warn_about_weaknesses(&shrunk, explanation, stacks);
     // Among many faults, nearly every run has one without effect.
     let rarely_passes =
         shrunk.faults.len() > SMALL && explanation.is_some_and(|it| it.inconclusive.is_some());
-    Ok(if !best.is_reliable() || rarely_passes {
-        Exit::Inconclusive
-    } else {
-        Exit::Success
-    })
+    Ok(
+        if !best.is_reliable() || best.is_often_vacuous() || rarely_passes {
+            Exit::Inconclusive
+        } else {
+            Exit::Success
+        },
+    )
 }
 
 fn check_destination(path: &Path, dir: &Path, run: &RunDir) -> Result<(), Failure> {
@@ -141,13 +149,22 @@ fn check_destination(path: &Path, dir: &Path, run: &RunDir) -> Result<(), Failur
     Ok(())
 }
 
-fn warn_about_weaknesses(plan: &Plan, explanation: Option<&Explanation>) {
+fn warn_about_weaknesses(plan: &Plan, explanation: Option<&Explanation>, stacks: &[Stack]) {
     let warn = |text: String| note(&format!("warning: {}", sanitize(&text)));
     if plan.faults.len() > SMALL {
         warn(format!(
             "with {} faults, the plan's rate may depend on the machine; `shrink` it for longer",
             plan.faults.len()
         ));
+    }
+    let has_no_lines = |stack: &Stack| stack.frames.first().is_some_and(|top| top.file.is_none());
+    if stacks.iter().any(has_no_lines)
+        && plan
+            .faults
+            .iter()
+            .any(|fault| matches!(fault.failpoint(), Some(Failpoint::Site(..))))
+    {
+        warn("without debug information, the failpoint cannot follow its code if an edit changes what the compiler inlines; build with it, and `shrink` again".to_owned());
     }
     if let Some(reason) = explanation.and_then(|it| it.inconclusive.as_ref()) {
         warn(format!(
@@ -230,11 +247,11 @@ fn chosen_finding(exploration: &Exploration, number: Option<u32>) -> Result<Path
         })
 }
 
-/// The text of a plan that fails while the bug is present, and refers to the user's description.
-fn test_plan(shrunk: &Plan, name: &str) -> String {
+/// The text of a plan that fails while the bug is present, and refers to the user's description as `shrunk` does.
+fn test_plan(variant: &Plan, shrunk: &Plan, name: &str) -> String {
     let mut test = Plan {
         name: name.to_owned(),
-        ..shrunk.clone()
+        ..variant.clone()
     };
     (test.expect.violated, test.expect.anomalies) = Default::default();
     // A waiver of nothing would be in the way of the user's own `require`.
@@ -272,6 +289,12 @@ fn reliability(test: &Test, check: &str, needed: u32) -> Vec<String> {
             Regression::CI_RUNS
         ),
     }];
+    if test.is_often_vacuous() {
+        sentences.push(format!(
+            "It may be inconclusive on a corrected system: {} of its runs had no data to compare. Give it more traffic.",
+            test.vacuous
+        ));
+    }
     if !test.changes.is_empty() {
         sentences.push(format!(
             "Unlike the minimized plan, it has {}.",

@@ -67,6 +67,78 @@ fn functions_of_one_name_are_told_apart_by_their_files() {
 }
 
 #[apply(slow!)]
+fn files_of_one_name_are_told_apart_by_their_directories() {
+    let workdir = build_with("-g -DFIXED", &[("hook.c", "void hook(long id) {}")]);
+    let header = "__attribute__((noinline)) static void count(long id) { static volatile long sum; sum += id; }";
+    let log = |name, sign| {
+        format!(
+            "#include \"../count.h\"\n__attribute__((noinline)) static void flush(long id) {{ count(id); count(id {sign} 2); }}\n\
+             void {name}(long id) {{ if (id > 0) flush(id); }}"
+        )
+    };
+    assert!(
+        workdir
+            .shell("mkdir raft store")
+            .status()
+            .expect("mkdir")
+            .success()
+    );
+    workdir.write_file("count.h", header);
+    workdir.write_file("raft/log.c", &log("raft", '*'));
+    workdir.write_file("store/log.c", &log("store", '/'));
+    workdir.write_file(
+        "hook.c",
+        "void raft(long), store(long);\nvoid hook(long id) { raft(id); store(-id); }",
+    );
+    compile(&workdir, "-g -DFIXED */log.c");
+    for (function, code) in [
+        ("flush", 3),
+        ("store/log.c:flush", 4),
+        ("raft/log.c:flush", 0),
+        ("count", 0),
+    ] {
+        write_plan(
+            &workdir,
+            &format!("events: {{it: {{calls: \"{function}\"}}}}\nrequire: [it]"),
+        );
+        workdir
+            .run(&["run", "--sim", "plan.yaml"])
+            .expect_code(code);
+    }
+    simulate(&workdir, "run", &["plan.yaml", "--coverage"]);
+    assert!(listed(&workdir, "flush").contains("never             store/log.c:flush"));
+    assert_eq!(listed(&workdir, "count").matches("  count  ").count(), 1);
+}
+
+#[apply(slow!)]
+fn a_name_in_two_executables_of_a_server_is_refused() {
+    let workdir = build("-DFIXED");
+    workdir.write_file(
+        "tool.c",
+        "void restore(void) {}\nint main(void) { restore(); }",
+    );
+    assert!(
+        workdir
+            .shell("cc -g -o tool tool.c")
+            .status()
+            .expect("cc")
+            .success()
+    );
+    let system = read(&workdir, ".", "ids.yaml")
+        .replace("'{here}/ids'", "\"sh -c '{here}/tool; exec {here}/ids'\"");
+    workdir.write_file("ids.yaml", &system);
+    for (function, code) in [("restore", 3), ("ids.c:restore", 4), ("tool.c:restore", 0)] {
+        write_plan(
+            &workdir,
+            &format!("events: {{it: {{calls: \"{function}\"}}}}\nrequire: [it]"),
+        );
+        workdir
+            .run(&["run", "--sim", "plan.yaml"])
+            .expect_code(code);
+    }
+}
+
+#[apply(slow!)]
 fn a_call_of_a_split_function_counts_once() {
     let source = "#include <stdio.h>\n#include <stdlib.h>\nint verbose = 1;\n\
         void record(long id) {\n  if (__builtin_expect(!verbose, 1)) return;\n  fprintf(stderr, \"record %ld\\n\", id);\n\
@@ -201,6 +273,41 @@ fn a_kept_failpoint_covers_its_window_after_an_edit() {
     );
     for (flags, code) in [("-g", 1), ("-g -DFIXED", 0)] {
         compile(&workdir, flags);
+        workdir
+            .run(&["run", "plans", "--regression=20", "--fail-fast"])
+            .expect_code(code);
+    }
+}
+
+#[apply(costly!)]
+fn a_kept_failpoint_follows_its_function_out_of_its_caller() {
+    let workdir = build("");
+    let server = read(&workdir, ".", "ids.c").replace(
+        "__attribute__((noinline)) long allocate",
+        "__attribute__((INLINING)) static inline long allocate",
+    );
+    workdir.write_file("ids.c", &server);
+    compile(&workdir, "-g -DINLINING=always_inline");
+    let is_violated = |site: &u32| {
+        let fault = stall(&format!("calls: {{any: serve}}, site: {site}"));
+        write_plan(&workdir, &format!("seed: 1\n{fault}"));
+        simulate(&workdir, &site.to_string(), &["plan.yaml"])["exit_code"] == 1
+    };
+    let run = (1..10)
+        .find(is_violated)
+        .expect("a site in the window")
+        .to_string();
+    workdir
+        .run(&["shrink", &run, "--runs=2", "--jobs=1"])
+        .expect_code(0);
+    workdir.run(&["keep", &run, "--name=race"]).expect_code(0);
+    assert!(read(&workdir, "plans", "race.yaml").contains("system: \"./ids.yaml\"\n"));
+    for (flags, code) in [
+        ("noinline", 1),
+        ("always_inline", 1),
+        ("always_inline -DFIXED", 0),
+    ] {
+        compile(&workdir, &format!("-g -DINLINING={flags}"));
         workdir
             .run(&["run", "plans", "--regression=20", "--fail-fast"])
             .expect_code(code);

@@ -15,6 +15,8 @@ pub(super) const LEAD_IN: Duration = Duration::from_millis(500);
 const MIN_GAP: Duration = Duration::from_millis(300);
 const MAX_GAP: Duration = Duration::from_secs(10);
 const MAX_ROUNDS: u32 = 200;
+/// TCP retransmits a SYN after multiples of this time.
+const SYN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The time at which the planned injections of a fault were over, by the trace.
 pub(super) fn fault_end(fault: &Fault, trace: &Trace) -> Option<Duration> {
@@ -96,7 +98,11 @@ pub(super) fn repeated(
         .cloned()
         .collect();
     let first = brief.iter().map(start).min()?;
-    let period = round_up(span(&brief) + gap);
+    let mut period = round_up(span(&brief) + gap);
+    // Otherwise every retransmission of a lost SYN would meet the fault again.
+    if SYN_TIMEOUT.as_micros().is_multiple_of(period.as_micros()) {
+        period += SYN_TIMEOUT / 10;
+    }
     let rounds_in = |time: Duration| (time.as_micros() / period.as_micros()) as u32;
     let shift = period * rounds_in(first.saturating_sub(LEAD_IN));
     let room = end.checked_sub(first - shift + span(&brief) + TAIL)?;

@@ -12,14 +12,16 @@ const FACTOR: u32 = 3;
 const MAX_PROBABILITY: f64 = 0.1;
 
 /// The plan without the ordinals that an edit changes: those of sites, and those that `generalize` removes from the names of functions.
-/// `None` if it has none.
-pub fn without_ordinals(plan: &Plan, generalize: &dyn Fn(&str) -> String) -> Option<Plan> {
+/// That also gets the id of the fault, if its site has a number. `None` if the plan has no ordinals.
+pub fn without_ordinals(
+    plan: &Plan,
+    generalize: &dyn Fn(&str, Option<&str>) -> String,
+) -> Option<Plan> {
     let mut general = plan.clone();
-    for trigger in general
-        .faults
-        .iter_mut()
-        .filter_map(|fault| fault.when.as_mut())
-    {
+    for fault in &mut general.faults {
+        let Some(trigger) = &mut fault.when else {
+            continue;
+        };
         let TriggerEvent::Match(wanted) = &mut trigger.event else {
             continue;
         };
@@ -28,8 +30,11 @@ pub fn without_ordinals(plan: &Plan, generalize: &dyn Fn(&str) -> String) -> Opt
         };
         let (wider, site) = match &*failpoint {
             Failpoint::ClockRead => continue,
-            Failpoint::Entry(function) => (Failpoint::Entry(generalize(function)), None),
-            Failpoint::Site(function, site) => (Failpoint::Site(generalize(function), None), *site),
+            Failpoint::Entry(function) => (Failpoint::Entry(generalize(function, None)), None),
+            Failpoint::Site(function, site) => {
+                let function = generalize(function, site.map(|_| fault.id.as_str()));
+                (Failpoint::Site(function, None), *site)
+            }
         };
         if std::mem::replace(failpoint, wider.clone()) != wider {
             // A late site must not be starved by those before it.
@@ -108,7 +113,7 @@ mod tests {
             ("site: 25", Some("site: any, probability: 4%")),
             ("nth: 2", None),
         ] {
-            let general = without_ordinals(&stall(when), &str::to_owned);
+            let general = without_ordinals(&stall(when), &|name, _| name.to_owned());
             assert_eq!(
                 general.as_ref().map(emit::yaml),
                 expected.map(|when| emit::yaml(&stall(when)))

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use paxosctl_engine::plan::{self, Plan, Regression, emit};
+use paxosctl_engine::result::{SourceLocation, Stack};
 use paxosctl_engine::shrink::FailureRate;
 use paxosctl_engine::shrink::flaky::{Trace, with_more_firings, with_more_load, without_ordinals};
 use paxosctl_engine::under_test::ExecutionMode;
@@ -20,12 +21,18 @@ use crate::program::output::note;
 pub(super) const DEFAULT_RUNS: u32 = 10;
 /// A test whose failures are too few to vouch for it gets up to this many batches.
 const MAX_BATCHES: u32 = 3;
+/// CI replaces a run that had nothing to compare, but only a few times. This share of such runs rarely exhausts that.
+const MAX_VACUOUS_SHARE: f64 = 0.2;
+/// The most times that the load is raised against such runs.
+const MAX_LOAD_STEPS: usize = 3;
 
 /// A plan with its failure rate.
 pub(super) struct Test {
     pub plan: Plan,
     pub mode: ExecutionMode,
     pub rate: FailureRate,
+    /// The runs that had nothing to compare.
+    pub vacuous: u32,
     /// How it differs from the minimized plan.
     pub changes: Vec<&'static str>,
     /// Whether the rate is that of the minimization.
@@ -39,10 +46,19 @@ pub(super) type Measure<'a> =
 pub(super) struct Bench<'a> {
     pub measure: Measure<'a>,
     pub batch: u32,
-    /// That of a failing run of the minimized plan.
+    /// Those of a failing run of the minimized plan.
     pub trace: Trace,
+    pub stacks: &'a [Stack],
     /// The rate of the minimization, if the bug may have been fixed since.
     pub earlier_rate: Option<FailureRate>,
+}
+
+fn frame(location: &SourceLocation) -> code::Frame {
+    code::Frame {
+        function: location.function.clone(),
+        file: location.file.clone(),
+        line: location.line,
+    }
 }
 
 impl Test {
@@ -50,12 +66,19 @@ impl Test {
         Regression::is_reliable(self.rate.failed, self.rate.runs)
     }
 
+    pub fn is_often_vacuous(&self) -> bool {
+        f64::from(self.vacuous) > MAX_VACUOUS_SHARE * f64::from(self.rate.runs)
+    }
+
     fn changed(&self, change: &'static str, plan: &Plan, mode: ExecutionMode) -> Option<Test> {
+        let mut changes = self.changes.clone();
+        changes.extend((!changes.contains(&change)).then_some(change));
         Some(Test {
             plan: plan::parse(&plan.path, &emit::yaml(plan)).ok()?,
             mode,
             rate: FailureRate { failed: 0, runs: 0 },
-            changes: [&self.changes[..], &[change]].concat(),
+            vacuous: 0,
+            changes,
             is_unconfirmed: false,
         })
     }
@@ -71,16 +94,23 @@ impl Bench<'_> {
             plan,
             mode,
             rate: FailureRate { failed: 0, runs: 0 },
+            vacuous: 0,
             changes: Vec::new(),
             is_unconfirmed: false,
         };
-        if let Some(general) = without_ordinals(&test.plan, &code::without_ordinals) {
-            // Only some of the firings now hit the window.
-            let general = with_more_firings(&general, &self.trace).unwrap_or(general);
-            let change = "failpoints at all sites or closures of their functions";
-            test = test.changed(change, &general, mode).unwrap_or(test);
+        let (inner, outer) = (self.general(&test, self.stacks), self.general(&test, &[]));
+        test = outer.unwrap_or(test);
+        // The name of an inlined function may be ambiguous.
+        if let Some(mut inner) = inner.filter(|inner| inner.plan.faults != test.plan.faults) {
+            match self.rate(&mut inner) {
+                Ok(()) if inner.rate.runs > 0 => test = inner,
+                Ok(()) | Err(Failure::Cluster(_)) => {}
+                Err(failure) => return Err(failure),
+            }
         }
-        self.rate(&mut test)?;
+        if test.rate.runs == 0 {
+            self.rate(&mut test)?;
+        }
         if test.rate.runs == 0 {
             return Err(Failure::Cluster(
                 "no run was decided: the machine is too busy, or the system acknowledged nothing"
@@ -93,6 +123,14 @@ impl Bench<'_> {
                 is_unconfirmed: true,
                 ..test
             });
+        }
+        for _ in 0..MAX_LOAD_STEPS {
+            let Some(mut busier) = self.more_load(&test).filter(|_| test.is_often_vacuous()) else {
+                break;
+            };
+            note("too many runs had no data to compare; trying more load");
+            self.rate(&mut busier)?;
+            test = busier;
         }
         let mut tried = vec![test];
         for step in [Self::more_firings, Self::more_load, Self::simulated] {
@@ -113,12 +151,32 @@ impl Bench<'_> {
             }
         }
         let needed = |test: &Test| {
-            Regression::runs_for(test.rate.failed, test.rate.runs).unwrap_or(u32::MAX)
+            let runs = Regression::runs_for(test.rate.failed, test.rate.runs);
+            (
+                !test.is_reliable(),
+                test.is_often_vacuous(),
+                runs.unwrap_or(u32::MAX),
+            )
         };
         Ok(tried
             .into_iter()
             .min_by_key(needed)
             .expect("the first test"))
+    }
+
+    /// The test without the ordinals of its failpoints. A site belongs to the function in whose source it is, if `stacks` show that,
+    /// since an edit may end its inlining.
+    fn general(&self, test: &Test, stacks: &[Stack]) -> Option<Test> {
+        let general = without_ordinals(&test.plan, &|function, fault| {
+            let is_wanted = |stack: &&Stack| stack.fault.split(", ").any(|id| Some(id) == fault);
+            let frames = stacks.iter().find(is_wanted).into_iter();
+            let frames = Vec::from_iter(frames.flat_map(|stack| &stack.frames).map(frame));
+            code::without_ordinals(code::innermost_own(&frames, function).unwrap_or(function))
+        })?;
+        // Only some of the firings now hit the window.
+        let general = with_more_firings(&general, &self.trace).unwrap_or(general);
+        let change = "failpoints at all sites or closures of their functions";
+        test.changed(change, &general, test.mode)
     }
 
     /// Runs a batch, and further ones while the rate may be sufficient but its confidence interval is too wide.
@@ -128,6 +186,7 @@ impl Bench<'_> {
             let measured = (self.measure)(&test.plan, test.mode, first..first + self.batch)?;
             test.rate.failed += measured.rate.failed;
             test.rate.runs += measured.rate.runs;
+            test.vacuous += measured.vacuous;
             note(&format!(
                 "{} of {} runs failed",
                 test.rate.failed, test.rate.runs
@@ -187,6 +246,15 @@ mod tests {
         earlier_rate: Option<FailureRate>,
         failures: &dyn Fn(&Plan, ExecutionMode) -> u32,
     ) -> Test {
+        best_with(3, earlier_rate, failures)
+    }
+
+    /// Half of the runs with one client have nothing to compare.
+    fn best_with(
+        clients: u32,
+        earlier_rate: Option<FailureRate>,
+        failures: &dyn Fn(&Plan, ExecutionMode) -> u32,
+    ) -> Test {
         let text = "version: 1\nsystem: etcd\ncluster: {servers: 3}\n\
             traffic: [{at: 0s, for: 4s, load: {clients: 3}}]\n\
             faults: [{at: 1s, every: 1s, times: 2, kill: s1, restart_after: 100ms}]";
@@ -199,13 +267,23 @@ mod tests {
                     },
                     trace: None,
                     lacks_traffic: false,
+                    vacuous: if plan.source.contains("clients: 1") {
+                        5
+                    } else {
+                        0
+                    },
                 })
             },
             batch: DEFAULT_RUNS,
             trace: Trace::default(),
+            stacks: &[],
             earlier_rate,
         };
-        let plan = plan::parse("plan.yaml".as_ref(), text).expect("a plan");
+        let plan = plan::parse(
+            "plan.yaml".as_ref(),
+            &text.replace("clients: 3", &format!("clients: {clients}")),
+        )
+        .expect("a plan");
         bench
             .best_test(plan, ExecutionMode::Processes)
             .expect("a test")
@@ -221,6 +299,12 @@ mod tests {
         let by_mode = best(None, &|_, mode| if mode.is_virtual() { 9 } else { 0 });
         assert_eq!(by_mode.changes.last(), Some(&"simulation"));
         assert_eq!(summary(best(None, &|_, _| 1)), (false, 10, String::new()));
+    }
+
+    #[test]
+    fn a_test_that_often_compares_nothing_gets_more_load() {
+        let test = best_with(1, None, &|_, _| 5);
+        assert_eq!((test.changes, test.vacuous), (vec!["more load"], 0));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Replaces the seed of a regression run in which a fault had no effect.
+//! Replaces the seed of a regression run that tested nothing: a fault had no effect, or a check had nothing to compare.
 //!
 //! A minimized plan times its faults tightly, so with some seeds one of them finds its server down or no leader. The seeds of a kept
 //! plan are fixed, and such a run would fail the CI job every time. A run is replaced only if no other check is in doubt.
@@ -34,7 +34,7 @@ impl Reseeder {
         result: &RunResult,
         earlier: usize,
     ) -> Option<PlannedRun> {
-        if !lacks_only_a_fault(result) || has_failed_operation(plan, result) {
+        if !tested_nothing(result) || has_failed_operation(plan, result) {
             return None;
         }
         let mut exhausted = self
@@ -89,13 +89,14 @@ fn has_failed_operation(plan: &Plan, result: &RunResult) -> bool {
     })
 }
 
-fn lacks_only_a_fault(result: &RunResult) -> bool {
-    let doubts = result
+fn tested_nothing(result: &RunResult) -> bool {
+    let mut doubts = result
         .checks
         .iter()
         .filter(|it| matches!(it.outcome, Outcome::Inconclusive | Outcome::Violated));
     result.verdict == Verdict::Inconclusive
-        && doubts.map(|it| &it.property).eq(["faults-bit"])
+        && doubts.clone().next().is_some()
+        && doubts.all(|check| check.property == "faults-bit" || check.is_vacuous())
         && result
             .reasons
             .iter()
@@ -107,6 +108,22 @@ mod tests {
     use paxosctl_engine::result::CheckResult;
 
     use super::*;
+
+    #[test]
+    fn a_run_that_compared_nothing_is_replaced() {
+        for (code, is_replaced) in [("nothing-compared", true), ("final-reads", false)] {
+            let mut result = RunResult::could_not_run("plan", 1, "", String::new());
+            result.checks = vec![CheckResult::stored(
+                "lost",
+                Outcome::Inconclusive,
+                String::new(),
+            )];
+            result.checks[0].reason_code = Some(code.to_owned());
+            result.reasons.clear();
+            result.set_verdict(Verdict::Inconclusive);
+            assert_eq!(tested_nothing(&result), is_replaced, "{code}");
+        }
+    }
 
     #[test]
     fn any_other_doubt_keeps_a_run() {
@@ -123,7 +140,7 @@ mod tests {
                 .into();
             result.reasons = Vec::from_iter(reason);
             result.set_verdict(Verdict::Inconclusive);
-            assert_eq!(lacks_only_a_fault(&result), is_replaced, "{lost:?}");
+            assert_eq!(tested_nothing(&result), is_replaced, "{lost:?}");
         }
     }
 }

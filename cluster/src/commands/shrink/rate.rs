@@ -31,6 +31,8 @@ pub(in crate::program::commands) struct Measured {
     pub trace: Option<Trace>,
     /// Whether a run had too few operations around its faults for a pass.
     pub lacks_traffic: bool,
+    /// The runs that had nothing to compare.
+    pub vacuous: u32,
 }
 
 /// Runs the unchanged plan of a violated run once per job, with consecutive seeds. `None` unless they all end within the time.
@@ -102,6 +104,7 @@ impl Reference<'_> {
                 rate,
                 trace,
                 lacks_traffic,
+                vacuous: runner.vacuous,
             })),
         }
     }

@@ -12,7 +12,7 @@ use nix::unistd::Pid;
 use paxosctl_engine::history::Line;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::emit::unseeded;
-use paxosctl_engine::result::{InconclusiveCause, Outcome, RunResult, Verdict};
+use paxosctl_engine::result::{CheckResult, InconclusiveCause, Outcome, RunResult, Verdict};
 use paxosctl_engine::shrink::flaky::{Runner, Signature, Trace, Trial};
 use paxosctl_engine::under_test::ExecutionMode;
 
@@ -58,6 +58,8 @@ pub(super) struct SubprocessRunner<'a> {
     pub starved: u32,
     /// Number of other runs that were inconclusive, without any acknowledgement.
     pub unserved: u32,
+    /// Number of runs that were inconclusive because a check had nothing to compare.
+    pub vacuous: u32,
     pub archive: Option<&'a Archive>,
     /// Whether simulated runs report the functions that they reach.
     pub observes_code: bool,
@@ -85,6 +87,7 @@ impl<'a> SubprocessRunner<'a> {
             other_violations: Vec::new(),
             starved: 0,
             unserved: 0,
+            vacuous: 0,
             archive: None,
             observes_code: false,
         }
@@ -135,6 +138,10 @@ impl<'a> SubprocessRunner<'a> {
                     verdict == Verdict::Inconclusive
                         && trace.is_none()
                         && result.traffic.acked == 0,
+                );
+                self.vacuous += u32::from(
+                    verdict == Verdict::Inconclusive
+                        && result.checks.iter().any(CheckResult::is_vacuous),
                 );
                 self.other_violations.extend(
                     result
