@@ -115,7 +115,7 @@ fn a_name_in_two_executables_of_a_server_is_refused() {
     let workdir = build("-DFIXED");
     workdir.write_file(
         "tool.c",
-        "void restore(void) {}\nint main(void) { restore(); }",
+        "#include <unistd.h>\nvoid restore(void) {}\nint main(void) { for (;;) { restore(); usleep(100000); } }",
     );
     assert!(
         workdir
@@ -125,7 +125,7 @@ fn a_name_in_two_executables_of_a_server_is_refused() {
             .success()
     );
     let system = read(&workdir, ".", "ids.yaml")
-        .replace("'{here}/ids'", "\"sh -c '{here}/tool; exec {here}/ids'\"");
+        .replace("'{here}/ids'", "\"sh -c '{here}/tool & exec {here}/ids'\"");
     workdir.write_file("ids.yaml", &system);
     for (function, code) in [("restore", 3), ("ids.c:restore", 4), ("tool.c:restore", 0)] {
         write_plan(
