@@ -153,6 +153,8 @@ fn explore_finds_removals_that_a_restart_undoes() {
         "--jobs=1",
         "--seed=1",
         "--no-shrink",
+        // The server is this executable, with all its debug information.
+        "--no-coverage",
     ]);
     assert!(output.expect_code(1).stdout.contains("removals"));
 }

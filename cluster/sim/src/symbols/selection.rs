@@ -63,7 +63,6 @@ impl Symbols {
         let length = |body: &Range<u64>| body.end - body.start;
         match self.definition(one).file.zip(self.definition(other).file) {
             Some((file, other_file)) => file == other_file,
-            None if one.is_unnumbered_closure() => true,
             None if one.is_clone || other.is_clone => {
                 one.source.is_empty() || other.source.is_empty()
             }
@@ -75,7 +74,8 @@ impl Symbols {
     /// are the other executables of its release.
     pub fn selector(&self, function: usize, companions: &[&Symbols]) -> Option<String> {
         let name = &self.functions[function].name;
-        let others = self.namesakes(name);
+        let is_closure = self.functions[function].is_unnumbered_closure();
+        let others = self.namesakes(name).filter(|_| !is_closure);
         let others = others.filter(|&other| other != function && !self.are_copies(function, other));
         let mut others = Vec::from_iter(others.map(|other| self.path(other)));
         for companion in companions {
