@@ -124,7 +124,7 @@ fn remarks(results: &[RunResult]) -> Blocks {
         0,
         (replaced > 0).then(|| {
             format!(
-                "Other seeds replaced {} in which a fault had no effect.",
+                "Other seeds replaced {} in which a fault had no effect, or a check had nothing to compare.",
                 count(replaced as u64, "run")
             )
         }),

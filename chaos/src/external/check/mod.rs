@@ -92,10 +92,16 @@ pub fn judge_context(context: &Context) -> RunResult {
         notes.extend(joins::notes(context));
         notes.extend(stranded_clients::notes(context, &stranded));
         notes.extend(lasting_errors::note(context));
+        // Failing operations may be the cause that a check had nothing to compare.
+        if checks
+            .iter()
+            .all(|check| check.passes() || check.is_vacuous())
+        {
+            doubts.extend(traffic_shortfall(context));
+        }
         if would_pass(&checks) {
             let model = context.plan.workload;
             doubts.extend(claimed::doubt(&checks, model, context.claim));
-            doubts.extend(traffic_shortfall(context));
             let writes = context
                 .own_ops()
                 .filter(|it| outage_scopes::stores(context, it));

@@ -58,6 +58,14 @@ fn an_unread_key_does_not_pass() {
 }
 
 #[test]
+fn failing_final_reads_are_named_if_they_leave_nothing_to_compare() {
+    let script = "ann 10..11 write x 1\nfinal 100\nbob 110..111! read x\nbob 112..113! read x\nbob 114..115 read y null";
+    let result = synthetic_run(Model::Register, Claim::Linearizable, script).check();
+    assert!(result.check("linearizable").expect("a check").is_vacuous());
+    assert_eq!(outcome(&result, "traffic"), Some(Outcome::Inconclusive));
+}
+
+#[test]
 fn agreement_compares_the_servers_of_each_shard() {
     let reads = "bob 110..111 read k0 [1,2]\nbob 112..113 read k1 [3]\nbob 114..115 read k2 [4]
                  cat 120..121 read k0 [1,2]\ncat 122..123 read k1 [3]\ncat 124..125 read k2 [4]";
