@@ -135,7 +135,10 @@ impl RunResult {
             .iter()
             .for_each(|explanation| explanation.add_to(&mut out));
         key_events::add_to(&mut out, self);
-        out.table(stacks::table(&self.stacks(), verbosity), true);
+        // The key events of a violation have the top of the first stack.
+        if !is_terse {
+            out.table(stacks::table(&self.stacks(), verbosity), true);
+        }
         if !is_brief {
             checks(&mut out, self);
         } else if !is_terse {

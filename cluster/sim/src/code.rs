@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::symbols::innermost_own;
+pub use crate::symbols::with_inlined;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct CoverageOptions {

@@ -306,6 +306,7 @@ fn a_kept_failpoint_follows_its_function_out_of_its_caller() {
         ("noinline", 1),
         ("always_inline", 1),
         ("always_inline -DFIXED", 0),
+        ("always_inline -DFIXED -Dallocate=renamed", 0),
     ] {
         compile(&workdir, &format!("-g -DINLINING={flags}"));
         workdir

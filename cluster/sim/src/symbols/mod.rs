@@ -27,7 +27,7 @@ use elf::Elf;
 use go::LineTable;
 pub use names::{closest, matching};
 use origin::Origins;
-pub use selection::innermost_own;
+pub use selection::{LIST_SEPARATOR, with_inlined};
 pub use unwind::Registers;
 
 /// A file is held in memory.

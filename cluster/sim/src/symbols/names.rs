@@ -115,13 +115,20 @@ pub fn matching<'a>(
                 name.contains(last) && name.contains(parameters) && path(name).ends_with(&end)
             }));
             let detail = detail(wanted);
-            if found.iter().any(|(_, name)| name.contains(detail)) {
+            // Type arguments have several spellings.
+            if *last == "operator" || found.iter().any(|(_, name)| name.contains(detail)) {
                 found.retain(|(_, name)| name.contains(detail));
             }
             found
         }
         _ => exact,
     }
+}
+
+/// Whether a C++ function may have the name `plain` in DWARF, which omits the scope and the parameters if the linkage is internal.
+pub fn is_plain_form(plain: &str, function: &str) -> bool {
+    function.contains('(')
+        && matches!(&path(plain)[..], [only] if path(function).last() == Some(only))
 }
 
 /// The part of a name that its path lacks: an operator's symbol, or type arguments.
@@ -216,10 +223,20 @@ mod tests {
             ("encode<long>", &[0][..]),
             ("encode", &[0, 1]),
             ("Log::operator<", &[2]),
+            ("operator[]", &[]),
         ] {
             let found = matching(names.into_iter(), wanted);
             assert_eq!(Vec::from_iter(found.iter().map(|found| found.0)), expected);
         }
+    }
+
+    #[test]
+    fn a_function_with_internal_linkage_has_a_plain_name_where_it_is_inlined() {
+        assert!(is_plain_form("next", "(anonymous namespace)::Ids::next()"));
+        assert!(
+            !is_plain_form("Cursor::next()", "Ids::next()")
+                && !is_plain_form("next", "Ids::last()")
+        );
     }
 
     #[test]

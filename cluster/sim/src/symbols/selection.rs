@@ -9,6 +9,9 @@ use std::ops::Range;
 use super::{Symbols, names, origin};
 use crate::code::{Frame, Location};
 
+/// Separates the names of a list, whose sites all count.
+pub const LIST_SEPARATOR: &str = " | ";
+
 /// Splits `wal.c:compact`. The file is empty for a function that has none.
 fn split_file(wanted: &str) -> (Option<&str>, &str) {
     let is_file = |file: &str| {
@@ -20,14 +23,17 @@ fn split_file(wanted: &str) -> (Option<&str>, &str) {
     }
 }
 
-/// The innermost function of the program's own that was inlined at a site of `wanted`. `stack` is that of a thread at the site.
-pub fn innermost_own<'a>(stack: &'a [Frame], wanted: &str) -> Option<&'a str> {
+/// A list of `wanted` and the program's own functions that were inlined at one of its sites. `stack` is that of a thread at the site.
+pub fn with_inlined(stack: &[Frame], wanted: &str) -> String {
     let functions = stack.iter().map(|frame| frame.function.as_str());
-    let &(depth, _) = names::matching(functions, split_file(wanted).1).first()?;
+    let found = names::matching(functions, split_file(wanted).1);
+    let inlined = &stack[..found.first().map_or(0, |&(depth, _)| depth)];
     let is_own = |frame: &&Frame| {
         (frame.file.as_ref()).is_some_and(|file| origin::is_own(&frame.function, file))
     };
-    Some(&stack[..depth].iter().find(is_own)?.function)
+    let own = inlined.iter().rev().filter(is_own);
+    let names = own.map(|frame| frame.function.as_str());
+    Vec::from_iter([wanted].into_iter().chain(names)).join(LIST_SEPARATOR)
 }
 
 /// Whether `end` consists of the last components of a path.
@@ -98,7 +104,7 @@ impl Symbols {
     }
 
     /// The sites in the instances of a function that were inlined into others. An edit can change where that happens.
-    pub fn inlined_sites(&self, wanted: &str) -> Vec<u64> {
+    fn inlined_sites(&self, wanted: &str) -> Vec<u64> {
         let mut known = self.inlined_sites.borrow_mut();
         let sites = known.entry(wanted.to_owned());
         sites
@@ -109,7 +115,16 @@ impl Symbols {
     fn find_inlined_sites(&self, wanted: &str) -> Vec<u64> {
         let (file, name) = split_file(wanted);
         let mut sites = Vec::new();
-        for (_, name) in names::matching(self.inlined().keys().map(String::as_str), name) {
+        let inlined = self.inlined().keys().map(String::as_str);
+        let mut found = Vec::from_iter(
+            names::matching(inlined.clone(), name)
+                .iter()
+                .map(|found| found.1),
+        );
+        if found.is_empty() {
+            found.extend(inlined.filter(|plain| names::is_plain_form(plain, name)));
+        }
+        for name in found {
             let go = self.go.iter().map(|table| table.instances(&self.elf, name));
             let instances = go.chain(self.dwarf().map(|dwarf| dwarf.instances(name)));
             let callers = instances
@@ -133,16 +148,18 @@ impl Symbols {
     /// The instructions of a location, except in code that several functions share. The entry stands for the sites of a function
     /// that has none.
     pub fn addresses(&self, location: &Location) -> Vec<u64> {
-        let functions = location.function().map(|name| self.select(name));
-        let functions = functions.iter().flatten().copied();
+        let names = location.function().into_iter();
+        let names = names.flat_map(|list| list.split(LIST_SEPARATOR));
+        let functions = Vec::from_iter(names.clone().flat_map(|name| self.select(name)));
+        let functions = functions.iter().copied();
         let mut found = Vec::new();
         if let Location::Site(_, wanted) = location {
             let sites = functions.clone().flat_map(|function| self.sites(function));
             let sites = sites.filter(|site| wanted.is_none_or(|number| number == site.number));
             found.extend(sites.map(|site| site.address));
         }
-        if let Location::Site(name, None) = location {
-            found.extend(self.inlined_sites(name));
+        if let Location::Site(_, None) = location {
+            found.extend(names.flat_map(|name| self.inlined_sites(name)));
         }
         if found.is_empty() && !matches!(location, Location::Site(_, Some(_))) {
             found.extend(functions.flat_map(|function| self.entries(function)));

@@ -98,19 +98,8 @@ impl Bench<'_> {
             changes: Vec::new(),
             is_unconfirmed: false,
         };
-        let (inner, outer) = (self.general(&test, self.stacks), self.general(&test, &[]));
-        test = outer.unwrap_or(test);
-        // The name of an inlined function may be ambiguous.
-        if let Some(mut inner) = inner.filter(|inner| inner.plan.faults != test.plan.faults) {
-            match self.rate(&mut inner) {
-                Ok(()) if inner.rate.runs > 0 => test = inner,
-                Ok(()) | Err(Failure::Cluster(_)) => {}
-                Err(failure) => return Err(failure),
-            }
-        }
-        if test.rate.runs == 0 {
-            self.rate(&mut test)?;
-        }
+        test = self.general(&test).unwrap_or(test);
+        self.rate(&mut test)?;
         if test.rate.runs == 0 {
             return Err(Failure::Cluster(
                 "no run was decided: the machine is too busy, or the system acknowledged nothing"
@@ -164,14 +153,14 @@ impl Bench<'_> {
             .expect("the first test"))
     }
 
-    /// The test without the ordinals of its failpoints. A site belongs to the function in whose source it is, if `stacks` show that,
-    /// since an edit may end its inlining.
-    fn general(&self, test: &Test, stacks: &[Stack]) -> Option<Test> {
+    /// The test without the ordinals of its failpoints. They also name the functions that were inlined at their sites, since an edit
+    /// may end that.
+    fn general(&self, test: &Test) -> Option<Test> {
         let general = without_ordinals(&test.plan, &|function, fault| {
             let is_wanted = |stack: &&Stack| stack.fault.split(", ").any(|id| Some(id) == fault);
-            let frames = stacks.iter().find(is_wanted).into_iter();
+            let frames = self.stacks.iter().find(is_wanted).into_iter();
             let frames = Vec::from_iter(frames.flat_map(|stack| &stack.frames).map(frame));
-            code::without_ordinals(code::innermost_own(&frames, function).unwrap_or(function))
+            code::without_ordinals(&code::with_inlined(&frames, function))
         })?;
         // Only some of the firings now hit the window.
         let general = with_more_firings(&general, &self.trace).unwrap_or(general);

@@ -10,7 +10,7 @@ use super::{Breakpoints, Point, Space};
 use crate::code::{Location, Origin, Reply, without_ordinals};
 use crate::supervisor::image::{OWN_PROGRAM, Start};
 use crate::supervisor::machine::{Machine, ProcessId};
-use crate::symbols::{Symbols, closest, matching};
+use crate::symbols::{LIST_SEPARATOR, Symbols, closest, matching};
 
 pub type ProgramId = usize;
 
@@ -183,6 +183,15 @@ impl Breakpoints {
         let Some(wanted) = location.function() else {
             return Reply::Done;
         };
+        let is_any_site = matches!(location, Location::Site(_, None));
+        let has_any_site = is_any_site && !self.points(location).is_empty();
+        // Any function of a list will do.
+        let wanted = match wanted.split_once(LIST_SEPARATOR) {
+            Some(_) if has_any_site => return Reply::Done,
+            Some((first, _)) if is_any_site => first,
+            Some(_) => return Reply::Ambiguous("a list of functions needs `site: any`".to_owned()),
+            None => wanted,
+        };
         let executed = self.programs.iter().filter(|program| program.is_executed);
         let programs = executed.filter_map(|program| Some((program, program.symbols()?)));
         let symbols = programs.clone().map(|(_, symbols)| symbols);
@@ -210,7 +219,7 @@ impl Breakpoints {
             .find(|it| matches!(it.content, Content::Unreadable(_)))
             .and_then(Program::limitation);
         match (found.len(), location) {
-            (0 | 1, Location::Site(_, None)) if !self.points(location).is_empty() => Reply::Done,
+            (0, _) if has_any_site => Reply::Done,
             (0, _) => unreadable.map_or_else(
                 || Reply::Unresolved(self.why_unknown(wanted)),
                 Reply::Unreadable,
@@ -229,7 +238,12 @@ impl Breakpoints {
             (1, _) => Reply::Done,
             (count, _) => Reply::Ambiguous(format!(
                 "`{wanted}` matches {count} functions; choose one, such as {}",
-                list(found.iter().map(String::as_str))
+                list(
+                    found
+                        .iter()
+                        .map(String::as_str)
+                        .filter(|name| *name != wanted)
+                )
             )),
         }
     }
