@@ -7,8 +7,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::symbols::with_inlined;
-
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct CoverageOptions {
     /// Whether to record sites as well as functions.

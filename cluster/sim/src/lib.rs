@@ -33,6 +33,14 @@ pub use summary::{
     CHECKPOINT_INTERVAL, Gap, GapKind, Listing, StoppedProcess, Summary, Throttling, checksum,
     short_checksum,
 };
+#[cfg(target_arch = "x86_64")]
+pub use symbols::with_inlined;
+
+/// Without failpoints, there are no stacks that could show an inlined function.
+#[cfg(not(target_arch = "x86_64"))]
+pub fn with_inlined(_stack: &[code::Frame], wanted: &str) -> String {
+    wanted.to_owned()
+}
 
 /// An empty tmpfs inside a simulation. Its inode numbers repeat, unlike those of a real disk.
 pub const PRIVATE_DIR: &str = "/dev/shm";

@@ -10,7 +10,7 @@ use paxosctl_engine::result::{SourceLocation, Stack};
 use paxosctl_engine::shrink::FailureRate;
 use paxosctl_engine::shrink::flaky::{Trace, with_more_firings, with_more_load, without_ordinals};
 use paxosctl_engine::under_test::ExecutionMode;
-use paxosctl_sim::code;
+use paxosctl_sim::{code, with_inlined};
 
 use crate::program::commands::run::deterministic;
 use crate::program::commands::shrink::{Measured, without_traffic_minimums};
@@ -160,7 +160,7 @@ impl Bench<'_> {
             let is_wanted = |stack: &&Stack| stack.fault.split(", ").any(|id| Some(id) == fault);
             let frames = self.stacks.iter().find(is_wanted).into_iter();
             let frames = Vec::from_iter(frames.flat_map(|stack| &stack.frames).map(frame));
-            code::without_ordinals(&code::with_inlined(&frames, function))
+            code::without_ordinals(&with_inlined(&frames, function))
         })?;
         // Only some of the firings now hit the window.
         let general = with_more_firings(&general, &self.trace).unwrap_or(general);
