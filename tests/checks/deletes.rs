@@ -159,6 +159,24 @@ fn explore_finds_removals_that_a_restart_undoes() {
     assert!(output.expect_code(1).stdout.contains("removals"));
 }
 
+#[apply(costly!)]
+fn a_delete_on_a_lagging_galera_server_takes_effect() {
+    require(&[
+        Need::Hosts,
+        Need::Optional("mariadbd"),
+        Need::Optional("wsrep_sst_rsync"),
+        Need::Optional("rsync"),
+    ]);
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "plan.yaml",
+        "version: 1\nsystem: galera\nworkload: register\ncluster: {servers: 3}\nseed: 274013\n\
+         traffic: [{at: 0s, for: 10s, load: {clients: 30, rate: 900/s, keys: 6, mix: {write: 1, delete: 1}}}]\n\
+         faults: [{at: 1s, every: 1500ms, times: 6, do: {backup-lock: s1}}]\n",
+    );
+    workdir.run(&["run", "plan.yaml"]).expect_code(0);
+}
+
 #[apply(slow!)]
 fn a_value_may_have_a_mebibyte() {
     let load = "rate: 5/s, keys: 1, mix: {read: 1, write: 1}, bytes: 1MiB";

@@ -165,9 +165,8 @@ impl Protocol for MariaDb {
                 let value = literal(value);
                 format!("replace into register values ({key}, {value})")
             }
-            Action::Write(None) | Action::Delete => {
-                format!("delete from register where name = {key}")
-            }
+            Action::Write(None) => format!("delete from register where name = {key}"),
+            Action::Delete => return delete(client, &key).await.map(|()| None),
             Action::Cas { from, to } => cas(&key, from.as_ref(), to.as_ref()),
             Action::Transfer(transfer) => return bank::transfer(self, client, *transfer).await,
             Action::Balances => return bank::balances(self, client).await,
@@ -224,6 +223,29 @@ async fn status(client: &mut MariaDbClient, name: &str) -> Result<String, OpErro
     );
     let rows = client.query(&query).await?;
     Ok(rows.text())
+}
+
+/// Writes the row before it deletes it. Galera replicates only changed rows, so a plain `delete` does nothing on a server that has
+/// not yet applied the key's last write.
+async fn delete(client: &mut MariaDbClient, key: &str) -> Result<(), OpError> {
+    for statement in [
+        "begin".to_owned(),
+        format!("replace into register values ({key}, 'null')"),
+        format!("delete from register where name = {key}"),
+    ] {
+        match client.query(&statement).await {
+            Ok(_) => {}
+            // Roll back so that the connection can be reused.
+            Err(OpError::Rejected(reason)) => {
+                return Err(match client.query("rollback").await {
+                    Ok(_) => OpError::Rejected(reason),
+                    Err(_) => OpError::Failed(reason),
+                });
+            }
+            Err(error) => return Err(error.into_definite()),
+        }
+    }
+    client.commit().await
 }
 
 fn select(key: &str) -> String {
