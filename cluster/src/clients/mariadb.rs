@@ -14,7 +14,7 @@ use super::login::Login;
 use super::mariadb_client::MariaDbClient;
 use super::operation::{Action, Model, Operation};
 use super::protocol::Protocol;
-use super::sql::{Rows, SqlConnection, SqlDialect, transact};
+use super::sql::{Rows, SqlConnection, SqlDialect, abort, transact};
 use super::stream::{BufferedStream, OpError};
 use super::transaction::TxnStep;
 use super::value_codec::{canonical_json, decode_value};
@@ -233,16 +233,8 @@ async fn delete(client: &mut MariaDbClient, key: &str) -> Result<(), OpError> {
         format!("replace into register values ({key}, 'null')"),
         format!("delete from register where name = {key}"),
     ] {
-        match client.query(&statement).await {
-            Ok(_) => {}
-            // Roll back so that the connection can be reused.
-            Err(OpError::Rejected(reason)) => {
-                return Err(match client.query("rollback").await {
-                    Ok(_) => OpError::Rejected(reason),
-                    Err(_) => OpError::Failed(reason),
-                });
-            }
-            Err(error) => return Err(error.into_definite()),
+        if let Err(error) = client.query(&statement).await {
+            return Err(abort(client, error).await);
         }
     }
     client.commit().await

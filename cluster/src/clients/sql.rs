@@ -96,17 +96,21 @@ pub async fn transact<S: SqlDialect>(
             }
             Err(error) => error,
         };
-        let OpError::Rejected(reason) = error else {
-            return Err(error.into_definite());
-        };
-        // Roll back so that the connection can be reused.
-        return Err(match client.query("rollback").await {
-            Ok(_) => OpError::Rejected(reason),
-            Err(_) => OpError::Failed(reason),
-        });
+        return Err(abort(client, error).await);
     }
     client.commit().await?;
     Ok(results.into())
+}
+
+/// Ends a transaction in which a statement failed, and returns the operation's error. The rollback keeps the connection usable.
+pub(super) async fn abort(client: &mut impl SqlConnection, error: OpError) -> OpError {
+    let OpError::Rejected(reason) = error else {
+        return error.into_definite();
+    };
+    match client.query("rollback").await {
+        Ok(_) => OpError::Rejected(reason),
+        Err(_) => OpError::Failed(reason),
+    }
 }
 
 /// Creates a row for each key before the transaction begins. PostgreSQL's serializable isolation can be violated for
