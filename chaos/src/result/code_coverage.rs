@@ -47,7 +47,7 @@ impl FunctionCoverage {
         self.selector.as_ref().unwrap_or(&self.definition.function)
     }
 
-    /// What its copies share. Only their lines tell the closures of a Rust function apart.
+    /// The key that is equal for all its copies. Only their lines tell the closures of a Rust function apart.
     fn identity(&self) -> (&str, Option<&str>, Option<&str>, Option<u32>) {
         let SourceLocation {
             function,

@@ -11,10 +11,10 @@ use std::path::PathBuf;
 use super::table::{ReportTable, Tone};
 use crate::result::Verdict;
 
-/// How much a document says.
+/// A document's level of detail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Verbosity {
-    /// What the user must act on, for one screen.
+    /// The verdict, its evidence and the next command, on one screen.
     Brief,
     /// Everything, with long tables cut.
     Full,

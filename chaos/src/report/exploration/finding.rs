@@ -11,7 +11,7 @@ use crate::report::{key_events, stacks};
 use crate::result::{Explanation, RunResult};
 
 impl Finding {
-    /// How often and in which runs the search saw the finding.
+    /// The finding's number of occurrences, and the time and setup of the first.
     fn frequency(&self) -> String {
         let workload = match self.workload.as_str() {
             "" => String::new(),

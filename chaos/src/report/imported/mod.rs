@@ -129,7 +129,7 @@ impl HistoryReport {
     }
 }
 
-/// What the formats need to know about a checked history.
+/// The data of a checked history that all report formats use.
 trait Checked {
     fn json(&self) -> String;
 

@@ -73,7 +73,7 @@ pub fn runtime(elf: &Elf) -> Option<&'static str> {
     Some(runtime)
 }
 
-/// What an executable tells about the origins of its functions' names.
+/// The build metadata by which an executable's function names are classified.
 pub struct Origins {
     /// The repository of Go's main module, if there is any Go code.
     repository: Option<String>,

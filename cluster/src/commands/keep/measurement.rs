@@ -33,7 +33,7 @@ pub(super) struct Test {
     pub rate: FailureRate,
     /// The runs that had nothing to compare.
     pub vacuous: u32,
-    /// How it differs from the minimized plan.
+    /// Its changes from the minimized plan.
     pub changes: Vec<&'static str>,
     /// Whether the rate is that of the minimization.
     pub is_unconfirmed: bool,
