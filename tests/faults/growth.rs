@@ -215,6 +215,26 @@ fn a_server_that_no_action_adds_never_runs() {
     assert!(!workdir.path().join("run/nodes/s3/output.log").exists());
 }
 
+/// A command is repeated if its response is lost. By then the first server has no quorum.
+#[apply(simulated!)]
+fn the_addition_of_etcds_second_member_can_be_repeated() {
+    require(&[Need::Program("etcd")]);
+    let workdir = Workdir::new();
+    let add = "paxosctl operate etcd add {name_or_ip}:2379 {others:2379}";
+    let shown = workdir.run(&["system", "show", "etcd"]);
+    let description = &shown.expect_code(0).stdout;
+    assert!(description.contains(add), "{description}");
+    let once = add.replace("paxosctl", env!("CARGO_BIN_EXE_paxosctl"));
+    let twice = format!("sh -c '{once} && {once}'");
+    workdir.write_file("twice.yaml", &description.replace(add, &twice));
+    workdir.write_file(
+        "plan.yaml",
+        "version: 1\nsystem: twice.yaml\ncluster: {servers: 2, members: 1}\nfaults: [{at: 500ms, do: {add: s2}}]\n\
+         traffic: [{at: 0s, for: 10s, load: {clients: 2, rate: 10/s}}]\n",
+    );
+    run(&workdir, 0);
+}
+
 #[apply(fast!)]
 fn members_are_refused_where_no_server_can_join() {
     let workdir = plan("none", 1, GROWTH);

@@ -58,7 +58,15 @@ pub async fn run(action: Action, servers: &[Address], peer_port: u16) -> Report 
         Action::Remove => {
             through_any(others, async |via| remove(via, &peer, servers.len()).await).await
         }
-        Action::Add => through_any(others, async |via| add(via, &peer, false).await).await,
+        Action::Add => {
+            let added = through_any(others, async |via| add(via, &peer, false).await).await;
+            match (added, others) {
+                (Err(_), [founder]) if awaits_second_member(founder, peer_port, &peer).await => {
+                    Ok("added".to_owned())
+                }
+                (added, _) => added,
+            }
+        }
         Action::AddLearner => through_any(others, async |via| add(via, &peer, true).await).await,
         Action::Promote => through_any(others, async |via| promote(via, &peer).await).await,
         Action::Digest => digest(&mut connect(own).await?).await,
@@ -163,6 +171,23 @@ async fn add(via: &Address, peer: &str, is_learner: bool) -> Report {
         .await?;
     }
     Ok("added".to_owned())
+}
+
+/// Whether a cluster of one has added this member, which has yet to start. Until then it has no quorum, and after a restart it serves
+/// only its peer port.
+async fn awaits_second_member(founder: &Address, peer_port: u16, peer: &str) -> bool {
+    let list = async {
+        let mut client = connect(&Address::unresolved(founder.host(), peer_port)).await?;
+        client.http.call("GET", "/members", "", b"").await
+    };
+    let Ok(response) = super::within(super::SERVER_TIMEOUT, list).await else {
+        return false;
+    };
+    let members: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    // A member gets its name when it first joins.
+    let is_awaited =
+        |member: &Value| has_peer_url(member, peer) && text(&member["name"]).is_empty();
+    items(&members).len() == 2 && items(&members).iter().any(is_awaited)
 }
 
 async fn promote(via: &Address, peer: &str) -> Report {
