@@ -13,10 +13,25 @@ use super::stranded_clients::{self, Stranded};
 use crate::check::Findings;
 use crate::history::{HEAL, Phase, ProcessState, micros};
 use crate::plan::probe;
-use crate::result::{CheckResult, ReasonCode, Violation};
+use crate::result::{CheckResult, Outcome, ReasonCode, Violation};
 use crate::under_test::Action;
 
 pub(super) fn check(context: &Context, stranded: &[Stranded]) -> CheckResult {
+    let result = check_recovery(context, stranded);
+    match unstarted_voter_of_quorum(context) {
+        Some(server) if result.outcome == Outcome::Violated => {
+            let mut findings = Findings::new(context, "settled");
+            let evidence = format!(
+                "the system did not recover, but may have had no quorum: the command that adds {server} failed, so that server was never started"
+            );
+            findings.undecided(ReasonCode::FaultIneffective, evidence);
+            findings.finish(0, String::new())
+        }
+        _ => result,
+    }
+}
+
+fn check_recovery(context: &Context, stranded: &[Stranded]) -> CheckResult {
     let mut findings = Findings::new(context, "settled");
     let history = context.history;
     let expect = &context.plan.expect;
@@ -105,6 +120,23 @@ pub(super) fn check(context: &Context, stranded: &[Stranded]) -> CheckResult {
     // One comparison with the time limit, and one of each server's state.
     let comparisons = 1 + members.len() as u64;
     findings.finish(comparisons, format!("{servers}{after}"))
+}
+
+/// A new server that may have become a voter but was never started, if the other servers are no quorum without it.
+fn unstarted_voter_of_quorum<'a>(context: &'a Context) -> Option<&'a String> {
+    let history = context.history;
+    let was_started = |server: &String| {
+        let mut actions = history.course.actions.iter();
+        actions
+            .any(|line| matches!(&line.action, Action::Start { nodes } if nodes.contains(server)))
+    };
+    let removals = context.circumstances.removals.iter();
+    let voter = removals
+        .filter(|removal| removal.is_new && removal.may_vote_us.is_some())
+        .map(|removal| &removal.server)
+        .find(|server| !was_started(server))?;
+    let is_other = |index: usize| history.header.servers[index] != *voter;
+    (!context.connectivity.are_majority(history.end_us, is_other)).then_some(voter)
 }
 
 /// The note on a roll call that could not test writes, although the plan allows them.

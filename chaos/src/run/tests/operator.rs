@@ -41,6 +41,7 @@ struct Store {
     /// The number of starts after which the server exits at once.
     failing_starts: u32,
     is_starved: bool,
+    never_settles: bool,
     /// The status of every exit, instead of `exit 1`.
     status: Option<&'static str>,
     /// A bug that shows after the next start, or after an action that changes no membership.
@@ -188,6 +189,7 @@ impl Backend for Store {
     fn submit(&mut self, op: Op) {
         match op {
             Op::Do { id, operation, .. } => self.respond(id, "ann", "s1", operation),
+            Op::Settle if self.never_settles => {}
             Op::Settle if self.shows(Bug::NeverReady) && self.absent.is_empty() => {}
             Op::Settle => self.inbox.push(Observation::Settled),
             Op::ReadLogs => {

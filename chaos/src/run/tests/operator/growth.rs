@@ -72,3 +72,19 @@ fn a_new_server_that_crashes_or_never_becomes_ready_is_a_violation() {
         grow(store, "{at: 1s, do: {add: s2}}", Verdict::Violated);
     }
 }
+
+#[test]
+fn readiness_is_not_demanded_if_the_quorum_may_need_a_server_that_never_started() {
+    for (action, script, verdict) in [
+        ("add", Some(FAILS), Verdict::Inconclusive),
+        ("learn", Some(FAILS), Verdict::Violated),
+        ("add", None, Verdict::Violated),
+    ] {
+        let store = Store {
+            action: script,
+            never_settles: true,
+            ..Store::default()
+        };
+        grow(store, &format!("{{at: 1s, do: {{{action}: s2}}}}"), verdict);
+    }
+}
