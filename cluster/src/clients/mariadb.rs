@@ -165,8 +165,9 @@ impl Protocol for MariaDb {
                 let value = literal(value);
                 format!("replace into register values ({key}, {value})")
             }
-            Action::Write(None) => format!("delete from register where name = {key}"),
-            Action::Delete => return delete(client, &key).await.map(|()| None),
+            Action::Write(None) | Action::Delete => {
+                return delete(client, &key).await.map(|()| None);
+            }
             Action::Cas { from, to } => cas(&key, from.as_ref(), to.as_ref()),
             Action::Transfer(transfer) => return bank::transfer(self, client, *transfer).await,
             Action::Balances => return bank::balances(self, client).await,
