@@ -10,28 +10,13 @@ use paxosctl_text::{count, sanitize, time, truncate};
 use super::context::Context;
 use super::error_rate::MAX_CHARS;
 use super::stranded_clients::{self, Stranded};
-use crate::check::Findings;
+use crate::check::{Doubt, Findings};
 use crate::history::{HEAL, Phase, ProcessState, micros};
 use crate::plan::probe;
-use crate::result::{CheckResult, Outcome, ReasonCode, Violation};
+use crate::result::{CheckResult, ReasonCode, Violation};
 use crate::under_test::Action;
 
 pub(super) fn check(context: &Context, stranded: &[Stranded]) -> CheckResult {
-    let result = check_recovery(context, stranded);
-    match unstarted_voter_of_quorum(context) {
-        Some(server) if result.outcome == Outcome::Violated => {
-            let mut findings = Findings::new(context, "settled");
-            let evidence = format!(
-                "the system did not recover, but may have had no quorum: the command that adds {server} failed, so that server was never started"
-            );
-            findings.undecided(ReasonCode::FaultIneffective, evidence);
-            findings.finish(0, String::new())
-        }
-        _ => result,
-    }
-}
-
-fn check_recovery(context: &Context, stranded: &[Stranded]) -> CheckResult {
     let mut findings = Findings::new(context, "settled");
     let history = context.history;
     let expect = &context.plan.expect;
@@ -98,18 +83,12 @@ fn check_recovery(context: &Context, stranded: &[Stranded]) -> CheckResult {
     super::allowed_exits::check(context, healed_us, &mut findings);
     check_roll_call(context, stopped_us, &mut findings);
     stranded_clients::check(context, stranded, &mut findings);
+    let members = Vec::from_iter(members(context));
     let mut down = 0;
-    let servers = history.header.servers.iter();
-    let members: Vec<&String> = servers
-        .filter(|it| !context.connectivity.is_absent(it, history.end_us))
-        .collect();
-    for &server in &members {
-        let died = history.deaths.iter().any(|death| death.node == *server);
-        if !died && context.connectivity.lifetimes.at_end(server) != ProcessState::Up {
-            down += 1;
-            let message = format!("{server} was not running after healing");
-            findings.violate_by(server, history.end_us, message);
-        }
+    for server in members.iter().filter(|it| is_down(context, it)) {
+        down += 1;
+        let message = format!("{server} was not running after healing");
+        findings.violate_by(server, history.end_us, message);
     }
     let amount = Amount::new(down, "server", "were not running after healing");
     findings.set_amount(amount.of(members.len() as u64));
@@ -120,6 +99,29 @@ fn check_recovery(context: &Context, stranded: &[Stranded]) -> CheckResult {
     // One comparison with the time limit, and one of each server's state.
     let comparisons = 1 + members.len() as u64;
     findings.finish(comparisons, format!("{servers}{after}"))
+}
+
+/// The servers that belong to the cluster at the end of the run.
+fn members<'a>(context: &'a Context) -> impl Iterator<Item = &'a String> {
+    let servers = context.history.header.servers.iter();
+    servers.filter(|it| !context.connectivity.is_absent(it, context.history.end_us))
+}
+
+/// Whether `server` is not running at the end of the run, without an exit that `nodes-alive` reports.
+fn is_down(context: &Context, server: &str) -> bool {
+    let mut deaths = context.history.deaths.iter();
+    !deaths.any(|death| death.node == server)
+        && context.connectivity.lifetimes.at_end(server) != ProcessState::Up
+}
+
+/// Withdraws a violation if the run itself may have left the system without a quorum. That does not explain a server that is down.
+pub(super) fn doubt(context: &Context) -> Option<Doubt> {
+    let server = unstarted_voter_of_quorum(context)?;
+    let text = format!(
+        "the system may have had no quorum: the command that adds {server} failed, so that server was never started"
+    );
+    (!members(context).any(|it| is_down(context, it)))
+        .then(|| Doubt::withdrawing(ReasonCode::FaultIneffective, "settled", text))
 }
 
 /// A new server that may have become a voter but was never started, if the other servers are no quorum without it.

@@ -81,6 +81,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         checks.push(convergence::check(context, &stranded));
         checks.extend(liveness_checks(context, &limits));
         digests::mention_divergence(context, &mut checks);
+        doubts.extend(convergence::doubt(context));
         doubts.extend(sidecar_exits::doubts(context, &checks));
         notes.extend(
             limits

@@ -2,9 +2,8 @@
 
 use super::*;
 
-/// Runs the faults on three servers, of which only s1 is a member. Returns the backend's log.
-#[track_caller]
-fn grow(mut store: Store, faults: &str, verdict: Verdict) -> String {
+/// Runs the faults on three servers, of which only s1 is a member.
+fn run_growth(store: &mut Store, faults: &str) -> RunResult {
     let actions =
         "do: {learn: {run: learn, membership: learner}, vote: {run: vote, membership: promote}, ";
     let system = SYSTEM.replace("do: {", actions);
@@ -12,7 +11,13 @@ fn grow(mut store: Store, faults: &str, verdict: Verdict) -> String {
     plan.topology.members = Some(1);
     store.down.extend(plan.newcomers());
     store.absent.extend(plan.newcomers());
-    let result = store.run_plan(&plan);
+    store.run_plan(&plan)
+}
+
+/// Like [`run_growth`], with the expected verdict. Returns the backend's log.
+#[track_caller]
+fn grow(mut store: Store, faults: &str, verdict: Verdict) -> String {
+    let result = run_growth(&mut store, faults);
     assert_eq!(
         result.verdict, verdict,
         "{:?} {:?}",
@@ -87,4 +92,17 @@ fn readiness_is_not_demanded_if_the_quorum_may_need_a_server_that_never_started(
         };
         grow(store, &format!("{{at: 1s, do: {{{action}: s2}}}}"), verdict);
     }
+}
+
+#[test]
+fn a_violation_that_a_missing_quorum_may_explain_stays_visible() {
+    let mut store = Store {
+        action: Some(FAILS),
+        never_settles: true,
+        ..Store::default()
+    };
+    let result = run_growth(&mut store, "{at: 1s, do: {add: s2}}");
+    let settled = result.checks.iter().find(|it| it.property == "settled");
+    let withdrawn = settled.and_then(|it| it.withdrawn.as_ref());
+    assert_eq!(withdrawn.map(|it| it.violations.len()), Some(1));
 }
