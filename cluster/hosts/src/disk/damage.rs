@@ -4,15 +4,13 @@ use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
-use paxosctl_sim::guest;
 use paxosctl_tables::host::{FilePattern, Flipped, LogRegion, flip, written_bytes};
 
 use super::Disk;
+use super::copy::copy;
 use super::filesystem::{BACKUP_DIR, FileSystem};
 use super::undo_log::read_fully;
 
@@ -48,7 +46,7 @@ impl FileSystem {
         // Fail before removing anything if there is no copy.
         fs::metadata(&older)?;
         self.wipe(live)?;
-        copy(&older.join("."), live)
+        copy(&older, live)
     }
 }
 
@@ -176,26 +174,4 @@ fn written_length(file: &File, mut length: u64) -> io::Result<u64> {
         }
     }
     Ok(0)
-}
-
-/// Copies a tree with `cp -a`, which preserves metadata and holes, unlike the standard library.
-fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    let mut command = Command::new("cp");
-    if guest::is_simulated() {
-        // The disk is locked meanwhile. A server that ran and used it would block the whole simulation.
-        command.arg0(guest::HELPER);
-    }
-    let output = command
-        .env_clear()
-        .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
-        .args(["-a", "--reflink=auto", "--sparse=always", "-T", "--"])
-        .args([from, to])
-        .stdin(Stdio::null())
-        .output()?;
-    match output.status.success() {
-        true => Ok(()),
-        false => Err(io::Error::other(
-            String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-        )),
-    }
 }

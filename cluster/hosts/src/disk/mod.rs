@@ -8,6 +8,7 @@
 //! If this process is killed, only the knowledge of what could have been lost is gone.
 
 pub(crate) mod append_only;
+mod copy;
 mod damage;
 mod data_ops;
 mod diff;
