@@ -1,5 +1,5 @@
 //! `run --sim` on unmodified programs: replay, its verification, and the limits of the supervisor.
-#![cfg(target_arch = "x86_64")]
+#![cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
 
 mod cancellation;
 mod elsewhere;
@@ -9,9 +9,9 @@ mod functions;
 mod group_commit;
 mod http_probes;
 mod introspection;
+mod platform;
 mod prefix;
 
-use std::arch::x86_64::{_rdrand64_step, _rdtsc};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -28,15 +28,32 @@ use serde_json::Value as Json;
 use crate::harness::{Need, ROLE_FLAG, require};
 use crate::support::{Workdir, assert_no_processes};
 
+/// A random number from the processor, if it has an instruction for that, and its counter.
+#[cfg(target_arch = "x86_64")]
+fn read_processor() -> (u64, u64) {
+    use std::arch::x86_64::{_rdrand64_step, _rdtsc};
+    let mut random = 0;
+    // SAFETY: the processor has each instruction that is executed.
+    unsafe {
+        _ = is_x86_feature_detected!("rdrand") && _rdrand64_step(&mut random) == 1;
+        (random, _rdtsc())
+    }
+}
+
+#[cfg(target_arch = "aarch64")]
+fn read_processor() -> (u64, u64) {
+    let (random, counter);
+    // SAFETY: the supervisor emulates both registers, even if the processor lacks `RNDR`.
+    unsafe {
+        std::arch::asm!("mrs {}, s3_3_c2_c4_0", "mrs {}, cntvct_el0", out(reg) random, out(reg) counter)
+    };
+    (random, counter)
+}
+
 /// Prints what differs between real runs, then listens.
 #[apply(role!)]
 fn leaking_server() {
-    let mut random = 0;
-    // SAFETY: the processor has each instruction that is executed.
-    let counter = unsafe {
-        _ = is_x86_feature_detected!("rdrand") && _rdrand64_step(&mut random) == 1;
-        _rdtsc()
-    };
+    let (random, counter) = read_processor();
     println!(
         "{random} {counter} {} {:?} {:p}",
         RandomState::new().hash_one(0),

@@ -7,10 +7,10 @@ thread_local! {
     static IS_VIRTUAL: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Calls `test`, in which [`super::Workdir::run`] simulates each plan. Processors without that mode use real time.
+/// Calls `test`, in which [`super::Workdir::run`] simulates each plan. Machines without that mode use real time.
 pub fn in_virtual_time<T: Send>(test: impl FnOnce() -> T + Send) -> T {
     let simulated = || {
-        IS_VIRTUAL.set(paxosctl_sim::UNSUPPORTED.is_none());
+        IS_VIRTUAL.set(paxosctl_sim::platform::obstacle().is_none());
         test()
     };
     thread::scope(|scope| scope.spawn(simulated).join())

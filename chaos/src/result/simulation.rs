@@ -28,6 +28,9 @@ pub struct Simulation {
     /// The calls that failed as on a kernel without them, so that programs used another interface.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fallbacks: Vec<String>,
+    /// The programs that seem to have an instruction for random numbers, such as `RDRAND`, that could not be replaced.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unemulated_randomness: Vec<String>,
     /// Present if the run repeated a saved one.
     pub replay: Option<Replay>,
     /// The threads that failpoints stopped, in time order.
@@ -92,6 +95,12 @@ impl Simulation {
             self.unmodelled_calls(),
             preemption.map(ToString::to_string),
 (!self.fallbacks.is_empty()).then(|| format!("`{}` is not available in a simulation, so the code that needs it was not tested", self.fallbacks.join("`, `"))),
+            (!self.unemulated_randomness.is_empty()).then(|| {
+                format!(
+                    "`{}` seems to read random numbers from the processor, in code without unwind tables, so the run may not replay",
+                    self.unemulated_randomness.join("`, `")
+                )
+            }),
             (self.throttling.as_ref())
                 .filter(|it| it.delay_us >= NOTABLE_THROTTLING_US)
                 .map(ToString::to_string),

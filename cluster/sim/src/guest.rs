@@ -19,8 +19,8 @@ use nix::errno::Errno;
 use nix::sys::eventfd::EventFd;
 use nix::sys::signal::SigSet;
 
+use crate::abi::page::{self, Page, request};
 use crate::code::{Reply, Request};
-use crate::page::{self, Page, request};
 
 type Device = Box<dyn FnOnce() + Send>;
 
@@ -74,7 +74,6 @@ pub fn run<T: Send>(harness: impl FnOnce() -> T + Send) -> io::Result<T> {
     })?;
     SigSet::empty().thread_set_mask()?;
     spawn_device(|| {});
-    #[cfg(target_arch = "x86_64")]
     crate::filter::install()?;
     // This thread may have drawn its `HashMap` keys from the kernel already.
     thread::scope(|scope| {
@@ -132,9 +131,6 @@ pub fn spawn_device(device: impl FnOnce() + Send + 'static) {
         yield_to_devices();
     }
 }
-
-/// The `argv[0]` of a `cp` that stays part of the harness. No subject runs until it blocks or exits.
-pub const HELPER: &str = "/paxosctl-helper/cp";
 
 /// Sleeps briefly in real time, unnoticed by the supervisor.
 pub fn yield_to_devices() {

@@ -8,18 +8,16 @@
 //! *subjects*. Only subjects are preempted, are charged virtual time for their calls, and enter the digest. The harness
 //! can therefore print progress or read the machine's mount table without changing the execution.
 
+mod abi;
 pub mod code;
+mod filter;
 pub mod guest;
+mod kernel_files;
 pub mod mount_table;
 mod placement;
+pub mod platform;
 mod summary;
-
-#[cfg(target_arch = "x86_64")]
-mod filter;
-mod page;
-#[cfg(target_arch = "x86_64")]
 mod supervisor;
-#[cfg(target_arch = "x86_64")]
 mod symbols;
 
 use std::collections::BTreeMap;
@@ -28,31 +26,20 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use kernel_files::cover_sysctls;
 pub use placement::{Placement, place};
 pub use summary::{
     CHECKPOINT_INTERVAL, Gap, GapKind, Listing, StoppedProcess, Summary, Throttling, checksum,
     short_checksum,
 };
-#[cfg(target_arch = "x86_64")]
+pub use supervisor::Supervisor;
 pub use symbols::with_inlined;
-
-/// Without failpoints, there are no stacks that could show an inlined function.
-#[cfg(not(target_arch = "x86_64"))]
-pub fn with_inlined(_stack: &[code::Frame], wanted: &str) -> String {
-    wanted.to_owned()
-}
 
 /// An empty tmpfs inside a simulation. Its inode numbers repeat, unlike those of a real disk.
 pub const PRIVATE_DIR: &str = "/dev/shm";
 
 /// Increases with each release whose emulation changes executions.
-pub const EMULATION_VERSION: u32 = 3;
-
-/// The reason that this build cannot simulate, if it cannot.
-pub const UNSUPPORTED: Option<&str> = match cfg!(target_arch = "x86_64") {
-    true => None,
-    false => Some("simulating unmodified programs needs an x86-64 processor"),
-};
+pub const EMULATION_VERSION: u32 = 4;
 
 /// The parameters of one simulation.
 #[derive(Debug, Default)]
@@ -71,22 +58,4 @@ pub struct Options {
     /// Whether the harness may arm failpoints.
     pub has_failpoints: bool,
     pub coverage: Option<code::CoverageOptions>,
-}
-
-#[cfg(target_arch = "x86_64")]
-pub use supervisor::Supervisor;
-
-/// A placeholder for processors that the supervisor does not support.
-#[cfg(not(target_arch = "x86_64"))]
-pub enum Supervisor {}
-
-#[cfg(not(target_arch = "x86_64"))]
-impl Supervisor {
-    pub fn isolate(_: bool) -> std::io::Result<Supervisor> {
-        Err(std::io::Error::other(UNSUPPORTED.unwrap_or_default()))
-    }
-
-    pub fn run(self, _: Options) -> Summary {
-        match self {}
-    }
 }

@@ -21,7 +21,7 @@ pub struct Summary {
     pub virtual_us: u64,
     /// Intercepted system calls of subjects.
     pub calls: u64,
-    /// A hash of each such call with its time, thread and code address, of the data written, and of the paths changed.
+    /// A hash of each such call with its time, its thread and the offset of its instruction in a page, of the data written, and of the paths changed.
     pub digest: u64,
     /// The low bits of the digest after each interval.
     pub checkpoints: Vec<u32>,
@@ -93,6 +93,8 @@ pub enum GapKind {
     Fallback(String),
     /// A thread that made no system call for long was preempted at an arbitrary instruction.
     Preemption,
+    /// A program seems to have an instruction that returns random numbers, and that could not be replaced.
+    Randomness,
 }
 
 /// The `d_type` of each entry of a directory, by name.

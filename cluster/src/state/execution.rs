@@ -157,10 +157,15 @@ impl Execution {
 
     pub fn into_result(self) -> Simulation {
         let (mut gaps, mut fallbacks) = (Vec::new(), BTreeSet::new());
+        let mut unemulated_randomness = BTreeSet::new();
         for gap in self.summary.gaps {
             let call = match gap.kind {
                 GapKind::Call(call) => Some(call),
                 GapKind::Preemption => None,
+                GapKind::Randomness => {
+                    unemulated_randomness.insert(gap.program);
+                    continue;
+                }
                 GapKind::Fallback(call) => {
                     fallbacks.insert(call);
                     continue;
@@ -184,6 +189,7 @@ impl Execution {
             }),
             gaps,
             fallbacks: Vec::from_iter(fallbacks),
+            unemulated_randomness: Vec::from_iter(unemulated_randomness),
             replay: self.replay,
             failpoints: self
                 .summary

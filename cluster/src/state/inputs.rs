@@ -5,6 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use paxosctl_sim::EMULATION_VERSION;
+use paxosctl_sim::platform::{Processor, page_size};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -44,6 +45,9 @@ pub struct Checkout {
     pub link_texts: BTreeMap<PathBuf, PathBuf>,
 }
 
+/// Separates the model of a processor from the checksum of its features.
+const FEATURES: &str = " with features ";
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Platform {
     kernel: String,
@@ -51,48 +55,80 @@ pub struct Platform {
     processor: String,
     paxosctl: String,
     emulation: u32,
+    /// `None` in the releases that simulated only on x86-64. Their checksum of features depended on the kernel.
+    #[serde(default)]
+    architecture: Option<String>,
+    #[serde(default = "page_size_of_x86_64")]
+    page_size: u64,
+}
+
+fn page_size_of_x86_64() -> u64 {
+    4096
 }
 
 impl Platform {
     pub fn current() -> Platform {
-        let read = |path| fs::read_to_string(path).unwrap_or_default();
-        let processors = read("/proc/cpuinfo");
-        let field = |name| {
-            processors
-                .lines()
-                .find_map(|line| line.strip_prefix(name)?.split_once(": "))
-                .unwrap_or_default()
-                .1
-        };
+        let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+        let Processor { model, features } = Processor::current();
         Platform {
-            kernel: read("/proc/sys/kernel/osrelease").trim().to_owned(),
+            kernel: kernel.trim().to_owned(),
             processor: format!(
-                "{} with features {:08x}",
-                field("model name"),
-                crc32c::crc32c(field("flags").as_bytes())
+                "{model}{FEATURES}{:08x}",
+                crc32c::crc32c(features.as_bytes())
             ),
             paxosctl: env!("CARGO_PKG_VERSION").to_owned(),
             emulation: EMULATION_VERSION,
+            architecture: Some(std::env::consts::ARCH.to_owned()),
+            page_size: page_size(),
         }
     }
 
-    /// Names what differs from the platform of a saved run. The first release with simulations did not record it.
+    /// Names what differs from the platform of a saved run, the likeliest cause of a divergence first. The first release with
+    /// simulations did not record it.
     pub fn changes_since(&self, saved: Option<&Platform>) -> Vec<String> {
-        let parts = saved.into_iter().flat_map(|saved| {
-            [
-                ("the kernel", &saved.kernel, &self.kernel),
-                ("the processor", &saved.processor, &self.processor),
-                ("the version of paxosctl", &saved.paxosctl, &self.paxosctl),
-            ]
+        let mut changes = Vec::new();
+        if saved.is_none_or(|saved| saved.emulation != self.emulation) {
+            changes.push(
+                "the emulation of Linux (it was corrected, which is a possible cause)".to_owned(),
+            );
+        }
+        let Some(saved) = saved else {
+            return changes;
+        };
+        let architecture = |platform: &Platform| {
+            platform
+                .architecture
+                .as_deref()
+                .unwrap_or("x86_64")
+                .to_owned()
+        };
+        let processor = |platform: &Platform| match platform.processor.split_once(FEATURES) {
+            Some((model, _)) if saved.architecture.is_none() => model.to_owned(),
+            _ => platform.processor.clone(),
+        };
+        let mut compare = |name: &str, remark: &str, value: &dyn Fn(&Platform) -> String| {
+            let (old, new) = (value(saved), value(self));
+            if old != new {
+                changes.push(format!("{name} (was {old}, is {new}{remark})"));
+            }
+        };
+        compare(
+            "the architecture",
+            "; a run replays only on its own",
+            &architecture,
+        );
+        compare("the page size", "", &|platform| {
+            format!("{} KiB", platform.page_size >> 10)
         });
-        let changed = parts
-            .filter(|(_, old, new)| old != new)
-            .map(|(name, old, new)| format!("{name} (was {old}, is {new})"));
-        let is_corrected = saved.is_none_or(|it| it.emulation != self.emulation);
-        changed
-            .chain(is_corrected.then(|| {
-                "the emulation of Linux (it was corrected, which is a possible cause)".to_owned()
-            }))
-            .collect()
+        compare(
+            "the processor",
+            "; programs choose code by its features",
+            &processor,
+        );
+        compare("the version of paxosctl", "", &|platform| {
+            platform.paxosctl.clone()
+        });
+        compare("the kernel", "", &|platform| platform.kernel.clone());
+        changes
     }
 }

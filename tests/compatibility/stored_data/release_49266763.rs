@@ -74,8 +74,8 @@ fn an_exploration_is_read_without_loss_and_merged() {
 #[apply(slow!)]
 fn a_simulated_run_and_its_minimized_plan_fail_again() {
     require(&[Need::Hosts, Need::Program("redis-server")]);
-    if paxosctl_sim::UNSUPPORTED.is_some() {
-        skip("a processor that --sim supports");
+    if paxosctl_sim::platform::obstacle().is_some() {
+        skip("a machine that --sim supports");
     }
     let workdir = unpack_release(COMMIT);
     for file in ["plan.json", "execution.json", "shrunk.yaml"] {

@@ -33,7 +33,7 @@ use crate::net::tun;
 use crate::process::ProcStat;
 use crate::program;
 use crate::rootfs;
-use crate::tracer::TracerHandle;
+use crate::tracer::{self, TracerHandle};
 
 /// PID -1: every process of the host except init.
 const ALL: Pid = Pid::from_raw(-1);
@@ -96,6 +96,10 @@ impl Init<'_> {
         let device = tun::make(&Subnet::new(setup.address, others))?;
         if image.is_some() || setup.has_dynamic_names {
             tun::route_name_server()?;
+        }
+        if guest::is_simulated() {
+            paxosctl_sim::cover_sysctls()
+                .map_err(|error| SetupFailure::io(SetupStep::Mount, "/proc/sys", &error))?;
         }
         if root {
             filesystem::protect_proc()?;
@@ -211,7 +215,7 @@ impl Init<'_> {
             Request::Connect(to) => return self.connect(to),
             Request::AddAddress(address) => tun::add_address(address)?,
             Request::SetClock(setting) if guest::is_simulated() => {
-                let set = crate::tracer::set_simulated_clock(setting);
+                let set = tracer::set_simulated_clock(setting);
                 return Ok(self.channel.send(&Reply::ClockSet(set), &[])?);
             }
             Request::SetClock(setting) => {

@@ -10,17 +10,17 @@ use std::ops::RangeBounds;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::rc::Rc;
 
+use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 use nix::sys::stat::fstat;
-use syscalls::Sysno;
 
 use super::beacon::{Beacon, Readiness};
 use super::calls::{Call, Wake};
 use super::image::SCRATCH;
 use super::machine::{Machine, NodeId, ProcessId, ThreadId};
 use super::net::SocketId;
-use super::tracee::{Tid, field, zeroed};
+use crate::abi::tracee::{Tid, field, zeroed};
 
 /// An object that the supervisor emulates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

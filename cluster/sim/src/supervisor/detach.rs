@@ -4,8 +4,8 @@
 //! serving the disks.
 
 use super::machine::{Machine, ROOT};
-use super::tracee::field;
 use crate::StoppedProcess;
+use crate::abi::tracee::field;
 
 impl Machine {
     /// Puts all subjects into the stopped state, and stops tracing them. No thread may be running.

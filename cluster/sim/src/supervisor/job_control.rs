@@ -1,7 +1,7 @@
 //! Stopping and continuing processes. The kernel never stops one, because that would hide its threads' calls.
 
 use super::machine::{Machine, ProcessId, State, ThreadId};
-use super::tracee::field;
+use crate::abi::tracee::field;
 
 /// The wait status of a process that was continued.
 const CONTINUED: i32 = 0xffff;

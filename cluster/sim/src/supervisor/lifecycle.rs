@@ -10,19 +10,17 @@ use std::{fs, io};
 use super::calls::Wake;
 use super::descriptors::Descriptors;
 use super::image::{Mapping, OWN_PROGRAM, Start};
-use super::instructions::CodeMapping;
+use super::layout::Region;
 use super::machine::{
     Machine, NodeId, Process, ProcessId, ROOT, Scheduling, State, Thread, ThreadId,
 };
-use super::tracee::{self, Stop, Tid, field};
-use crate::page::MARK;
+use crate::abi::tracee::{self, Stop, Tid, field};
 
 impl Machine {
     pub fn adopt_harness(&mut self, pid: Tid) -> io::Result<()> {
-        let start = Start::read(pid)?;
-        start.set(libc::AT_FLAGS, MARK)?;
-        let page = self.vdso.replace(&start, &Descriptors::new(pid))?;
-        let process = self.add_process(pid, ROOT, true, Rc::new(page));
+        let mut start = Start::read(pid)?;
+        let page = start.prepare(&Descriptors::new(pid), true)?;
+        let process = self.add_process(pid, ROOT, true, Rc::new(page), Rc::new(start));
         self.add_thread(pid, process, vec![pid.0], Scheduling::default());
         self.recorder.program_at("paxosctl", OWN_PROGRAM);
         Ok(())
@@ -34,6 +32,7 @@ impl Machine {
         node: NodeId,
         is_harness: bool,
         page: Rc<Mapping>,
+        start: Rc<Start>,
     ) -> ProcessId {
         self.processes.add(Process {
             pid,
@@ -42,6 +41,7 @@ impl Machine {
             threads: Vec::new(),
             descriptors: Descriptors::new(pid),
             page,
+            start,
             is_stopped: false,
             job_status: None,
             inherited: Default::default(),
@@ -88,7 +88,13 @@ impl Machine {
         if field(&status, "Tgid") == field(&status, "Pid") {
             let from = &self.processes[process];
             let inherited = (from.fault_action, from.has_emulated, from.inherited);
-            process = self.add_process(child, from.node, from.is_harness, from.page.clone());
+            process = self.add_process(
+                child,
+                from.node,
+                from.is_harness,
+                from.page.clone(),
+                from.start.clone(),
+            );
             let new = &mut self.processes[process];
             (new.fault_action, new.has_emulated, new.inherited) = inherited;
         }
@@ -132,27 +138,27 @@ impl Machine {
     }
 
     fn prepare_program(&mut self, id: ProcessId, pid: Tid) -> io::Result<()> {
-        let (start, process) = (Start::read(pid)?, &mut self.processes[id]);
-        let command = pid.read_string(start.value(libc::AT_EXECFN)?)?;
+        let (mut start, process) = (Start::read(pid)?, &mut self.processes[id]);
+        let command = pid.read_string(start.value(libc::AT_EXECFN))?;
         let is_own = command == OWN_PROGRAM.as_bytes();
         process.inherited.ignores_child_stops = false;
         process.fault_action = None;
-        let is_helper =
-            || pid.proc_file("cmdline").split('\0').next() == Some(crate::guest::HELPER);
         let was_harness = process.is_harness;
-        process.is_harness &= process.node == ROOT && (is_own || is_helper());
-        process.page = Rc::new(self.vdso.replace(&start, &process.descriptors)?);
-        if process.is_harness {
-            start.set(libc::AT_FLAGS, MARK)?;
-        } else if !is_own {
+        process.is_harness &= process.node == ROOT && is_own;
+        process.page = Rc::new(start.prepare(&process.descriptors, process.is_harness)?);
+        process.start = Rc::new(start);
+        if !is_own {
             self.recorder
                 .command(pid, &String::from_utf8_lossy(&command));
             let link = format!("/proc/{}/exe", pid.0);
             // An executable that may not be read stays as it is.
-            if let (Ok(file), Some((mapping, _))) =
-                (fs::File::open(&link), CodeMapping::all(pid).first())
-            {
-                self.patch_code(pid, &file, mapping)?;
+            if let Ok(file) = fs::File::open(&link) {
+                let path = fs::read_link(&link)?;
+                let is_own_code =
+                    |region: &Region| region.is_code() && path.as_os_str() == &*region.name;
+                for region in Region::all(pid).into_iter().filter(is_own_code) {
+                    self.patch_code(id, pid, &file, region.addresses, region.offset);
+                }
             }
             self.recorder
                 .program_at(&fs::read_link(&link)?.to_string_lossy(), &link);
@@ -162,9 +168,10 @@ impl Machine {
                 .for_each(|argument| self.recorder.program(pid, argument));
         }
         if !self.processes[id].is_harness {
-            self.instrument(id, &start, was_harness)?;
+            self.instrument(id, was_harness)?;
         }
-        Ok(pid.write_all(start.value(libc::AT_RANDOM)?, &self.random_bytes(id, 16))?)
+        let random = self.processes[id].start.value(libc::AT_RANDOM);
+        Ok(pid.write_all(random, &self.random_bytes(id, 16))?)
     }
 
     fn release_vfork_parent(&mut self, process: ProcessId) {

@@ -16,12 +16,13 @@ use super::breakpoints::{Breakpoints, Space, TrapAction};
 use super::calls::{Directories, FileTable, FileTimes, FutexQueue, Pending, Timer};
 use super::clock::{ClockKind, Clocks, Nanos};
 use super::descriptors::{Descriptors, Objects};
-use super::image::{Mapping, Vdso};
+use super::image::{Mapping, Start};
+use super::instructions::RandomInstructions;
 use super::net::Network;
 use super::project::Project;
 use super::recorder::Recorder;
 use super::stalls::Stalls;
-use super::tracee::{Frame, Tid};
+use crate::abi::tracee::{Frame, Tid};
 use crate::{GapKind, Options};
 
 pub type NodeId = usize;
@@ -47,6 +48,7 @@ pub struct Process {
     pub threads: Vec<ThreadId>,
     pub descriptors: Descriptors,
     pub page: Rc<Mapping>,
+    pub start: Rc<Start>,
     /// Stopped by SIGSTOP.
     pub is_stopped: bool,
     /// The status of a stop or continuation that its parent has not waited for.
@@ -233,9 +235,8 @@ pub struct Machine {
     pub file_times: FileTimes,
     pub directories: Directories,
     pub project: Option<Project>,
-    /// File offsets, by the identity of the file.
-    pub random_instructions: BTreeMap<[u64; 4], Vec<u64>>,
-    pub vdso: Vdso,
+    /// By the identity of the file.
+    pub random_instructions: BTreeMap<[u64; 4], RandomInstructions>,
     pub recorder: Recorder,
 }
 
@@ -277,7 +278,6 @@ impl Machine {
             directories: Directories::new(options.seed),
             project: options.project.take().and_then(Project::new),
             random_instructions: BTreeMap::new(),
-            vdso: Vdso::own()?,
             recorder: Recorder::new(options.trace.take(), std::mem::take(&mut options.listings)),
         };
         machine.add_node(Clocks::new(options.epoch.as_nanos() as Nanos));

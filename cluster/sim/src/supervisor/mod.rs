@@ -9,6 +9,7 @@ mod detach;
 mod image;
 mod instructions;
 mod job_control;
+mod layout;
 mod lifecycle;
 mod machine;
 mod net;
@@ -18,7 +19,6 @@ mod recorder;
 mod scheduler;
 mod signals;
 mod stalls;
-mod tracee;
 mod watchdog;
 
 use std::os::linux::net::SocketAddrExt;
@@ -28,6 +28,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::{Command, Stdio};
 use std::{fs, io};
 
+use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, CpuSet, sched_getaffinity, sched_setaffinity, unshare};
 use nix::sys::prctl::set_pdeathsig;
@@ -35,9 +36,10 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::Signal;
 use nix::unistd::{ForkResult, Pid, fork, getegid, geteuid};
 
-use crate::{Options, PRIVATE_DIR, Summary};
+use crate::abi::arch;
+use crate::abi::tracee::{self, Stop, Tid};
+use crate::{Options, PRIVATE_DIR, Summary, kernel_files, platform};
 use machine::Machine;
-use tracee::{Stop, Tid};
 
 /// Limits of all programs, which size their tables and place their mappings by them.
 const LIMITS: [(Resource, u64); 6] = [
@@ -51,6 +53,9 @@ const LIMITS: [(Resource, u64); 6] = [
 
 /// The user and group ID of the simulation, whoever starts it.
 const OWNER: u32 = 1000;
+
+/// The domain name, and so the boot ID, outside sandboxes.
+const BOOT_ID: &str = "00000000-0000-4000-8000-000000000000";
 
 /// Proof that this process is PID 1 of a simulation's namespaces.
 pub struct Supervisor {
@@ -71,7 +76,8 @@ impl Supervisor {
                 | CloneFlags::CLONE_NEWPID
                 | CloneFlags::CLONE_NEWNS
                 | CloneFlags::CLONE_NEWNET
-                | CloneFlags::CLONE_NEWIPC,
+                | CloneFlags::CLONE_NEWIPC
+                | CloneFlags::CLONE_NEWUTS,
         )?;
         fs::write("/proc/self/setgroups", "deny")?;
         fs::write("/proc/self/uid_map", format!("{OWNER} {user} 1"))?;
@@ -94,6 +100,11 @@ impl Supervisor {
             let flags = covered & (MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC);
             mount(Some(kind), path, Some(kind), flags, none)?;
         }
+        nix::sys::stat::umask(nix::sys::stat::Mode::from_bits_truncate(0o022));
+        kernel_files::cover_sysfs()?;
+        nix::unistd::sethostname("localhost")?;
+        // SAFETY: the call reads exactly that many bytes.
+        Errno::result(unsafe { libc::setdomainname(BOOT_ID.as_ptr().cast(), BOOT_ID.len()) })?;
         calls::raise_loopback()?;
         Ok(Supervisor { _core: core })
     }
@@ -112,8 +123,7 @@ impl Supervisor {
             }
         };
         let done = catch_unwind(AssertUnwindSafe(|| {
-            let harness = start_harness(&options)
-                .map_err(|error| format!("cannot trace processes: {error}"))?;
+            let harness = start_harness(&options).map_err(|error| error.to_string())?;
             machine.run(harness)
         }));
         let done = done.unwrap_or_else(|panic| {
@@ -164,7 +174,7 @@ fn pin_to_core() -> Option<UnixDatagram> {
 fn start_harness(options: &Options) -> io::Result<Tid> {
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, most, most)?;
-    image::trap_timestamp_counter()?;
+    arch::prepare_supervisor()?;
     let (gate, opener) = io::pipe()?;
     // SAFETY: this process has one thread.
     let ForkResult::Parent { child } = unsafe { fork() }? else {
@@ -182,7 +192,6 @@ fn start_harness(options: &Options) -> io::Result<Tid> {
         // SAFETY: the calls take no pointers, and install no handler.
         unsafe {
             libc::personality(libc::ADDR_NO_RANDOMIZE as _);
-            libc::umask(0o022);
             libc::setpgid(0, 0);
             (1..=64).for_each(|signal| _ = libc::signal(signal, libc::SIG_DFL));
         }
@@ -195,7 +204,10 @@ fn start_harness(options: &Options) -> io::Result<Tid> {
         std::process::exit(127);
     };
     let harness = Tid(child.as_raw());
-    harness.seize()?;
+    harness.seize().map_err(|_| {
+        let (cause, remedy) = platform::ptrace_refusal();
+        io::Error::other(format!("it needs ptrace, but {cause}; {remedy}"))
+    })?;
     drop(opener);
     match harness.wait() {
         Stop::Exec => Ok(harness),

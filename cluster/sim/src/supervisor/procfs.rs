@@ -1,4 +1,4 @@
-//! The view of `/proc` and `/sys`: a fixed machine, without the counters that depend on real time or on other work.
+//! The view of `/proc`: a fixed machine and kernel, without the counters that depend on real time or on other work.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -9,7 +9,11 @@ use super::calls::Call;
 use super::clock::{ClockKind, MILLISECOND, SECOND, UPTIME};
 use super::descriptors::Object;
 use super::image::OWN_PROGRAM;
+use super::layout::{self, Region};
 use super::machine::{Machine, NodeId, Process};
+use crate::abi::arch;
+use crate::kernel_files::{RELEASE, VERSION, huge_page_size};
+use crate::platform::{Processor, page_size};
 
 /// The machine that programs see.
 pub const CORES: u64 = 2;
@@ -21,20 +25,37 @@ pub const TICK: i64 = 10 * MILLISECOND;
 /// Files of a process whose contents repeat.
 #[rustfmt::skip]
 const STABLE_OF_PROCESS: &[&str] = &[
-    "auxv", "children", "cmdline", "comm", "coredump_filter", "environ", "gid_map", "limits", "loginuid", "mem", "mounts",
+    "children", "cmdline", "comm", "coredump_filter", "environ", "gid_map", "limits", "loginuid", "mem", "mounts",
     "oom_adj", "oom_score_adj", "setgroups", "uid_map", "net/if_inet6", "net/ipv6_route", "net/route", "net/arp",
-    "net/snmp", "net/snmp6", "net/netstat",
 ];
-#[rustfmt::skip]
-const STABLE_PREFIXES: &[&str] = &[
-    "/proc/sys/", "/proc/filesystems", "/proc/version", "/proc/cmdline", "/proc/devices",
-    "/sys/kernel/mm/transparent_hugepage/",
+
+// The fields that programs see. Each kernel adds some.
+const STATUS_FIELDS: &str = "Name Umask Tgid Ngid Pid PPid TracerPid Uid Gid FDSize NStgid NSpid NSpgid NSsid VmPeak VmSize VmLck \
+    VmPin VmHWM VmRSS RssAnon RssFile RssShmem VmData VmStk VmExe VmLib VmPTE VmSwap Threads SigPnd ShdPnd SigBlk CapInh CapPrm \
+    CapEff CapBnd CapAmb NoNewPrivs Seccomp Cpus_allowed voluntary_ctxt_switches nonvoluntary_ctxt_switches";
+const MEMINFO_FIELDS: &str = "MemTotal MemFree MemAvailable Buffers Cached SwapCached Active Inactive Active(anon) Inactive(anon) \
+    Active(file) Inactive(file) Unevictable Mlocked SwapTotal SwapFree Dirty Writeback AnonPages Mapped Shmem Slab SReclaimable \
+    SUnreclaim KernelStack PageTables CommitLimit Committed_AS VmallocTotal VmallocUsed AnonHugePages Hugepagesize";
+const VMSTAT_FIELDS: &str = "nr_free_pages nr_inactive_anon nr_active_anon nr_inactive_file nr_active_file nr_mapped nr_dirty \
+    nr_writeback pgpgin pgpgout pswpin pswpout pgfault pgmajfault oom_kill";
+const REGION_FIELDS: &str = "Rss Pss Shared_Clean Shared_Dirty Private_Clean Private_Dirty Referenced Anonymous AnonHugePages Swap \
+    SwapPss Locked";
+const SNMP: &[&str] = &[
+    "Ip: Forwarding DefaultTTL InReceives InHdrErrors InAddrErrors InDiscards InDelivers OutRequests OutDiscards OutNoRoutes",
+    "Tcp: RtoAlgorithm RtoMin RtoMax MaxConn ActiveOpens PassiveOpens AttemptFails EstabResets CurrEstab InSegs OutSegs RetransSegs \
+     InErrs OutRsts InCsumErrors",
+    "Udp: InDatagrams NoPorts InErrors OutDatagrams RcvbufErrors SndbufErrors InCsumErrors",
+];
+const NETSTAT: &[&str] = &[
+    "TcpExt: SyncookiesSent SyncookiesRecv SyncookiesFailed ListenOverflows ListenDrops TCPTimeouts",
+    "IpExt: InNoRoutes InOctets OutOctets",
 ];
 
 pub enum View {
     Real,
     Missing,
     Text(String),
+    Binary(Vec<u8>),
 }
 
 impl Machine {
@@ -68,16 +89,34 @@ impl Machine {
         View::Text(match path {
             "/proc/uptime" => format!("{0:.2} {0:.2}\n", uptime as f64 / 1e9),
             "/proc/loadavg" => "0.00 0.00 0.00 1/100 100\n".into(),
-            "/proc/meminfo" => map_numbers(&real(), |name| match name {
-                "MemTotal:" | "CommitLimit:" => Some(MEMORY_BYTES >> 10),
-                "MemFree:" | "MemAvailable:" => Some(MEMORY_BYTES >> 11),
-                "Hugepagesize:" => None,
-                _ => Some(0),
-            }),
-            "/proc/vmstat" => map_numbers(&real(), |_| Some(0)),
+            "/proc/meminfo" => {
+                let sizes = kilobytes(MEMINFO_FIELDS, |name| match name {
+                    "MemTotal" | "CommitLimit" => MEMORY_BYTES,
+                    "MemFree" | "MemAvailable" => MEMORY_BYTES / 2,
+                    "Hugepagesize" => huge_page_size(),
+                    _ => 0,
+                });
+                sizes + "HugePages_Total: 0\nHugePages_Free: 0\n"
+            }
+            "/proc/vmstat" => VMSTAT_FIELDS
+                .split(' ')
+                .map(|name| format!("{name} 0\n"))
+                .collect(),
             "/proc/diskstats" | "/proc/swaps" | "/proc/locks" => String::new(),
             "/proc/partitions" | "/proc/cgroups" => header(&real(), 1),
-            "/proc/cpuinfo" => cpu_info(&real()),
+            "/proc/cpuinfo" => {
+                let features = Processor::parse(&real()).features;
+                (0..CORES)
+                    .map(|core| arch::cpu_info(core, CORES, &features))
+                    .collect()
+            }
+            "/proc/version" => format!("Linux version {RELEASE} (paxosctl) {VERSION}\n"),
+            "/proc/cmdline" => "ro\n".into(),
+            "/proc/devices" => "Character devices:\n  1 mem\n\nBlock devices:\n".into(),
+            "/proc/filesystems" => {
+                "nodev\tsysfs\nnodev\ttmpfs\nnodev\tproc\nnodev\tdevpts\n\text4\nnodev\tfuse\n"
+                    .into()
+            }
             "/proc/stat" => {
                 let line = |name: &str, cores| {
                     format!("cpu{name} 0 0 0 {} 0 0 0 0 0 0\n", uptime / TICK * cores)
@@ -89,7 +128,6 @@ impl Machine {
                     line(" ", CORES as i64)
                 )
             }
-            "/proc/sys/fs/file-nr" => "1024\t0\t1048576\n".into(),
             "/proc/sys/kernel/random/uuid" => {
                 let hex: String = self
                     .random_bytes(call.process, 15)
@@ -105,17 +143,8 @@ impl Machine {
                     &hex[18..]
                 )
             }
-            "/sys/devices/system/cpu/online"
-            | "/sys/devices/system/cpu/possible"
-            | "/sys/devices/system/cpu/present" => {
-                format!("0-{}\n", CORES - 1)
-            }
-            _ if STABLE_PREFIXES
-                .iter()
-                .any(|prefix| path.starts_with(prefix)) =>
-            {
-                return View::Real;
-            }
+            // See `crate::kernel_files`.
+            _ if path.starts_with("/proc/sys/") => return View::Real,
             _ => return View::Missing,
         })
     }
@@ -166,7 +195,7 @@ impl Machine {
         };
         View::Text(match name {
             "stat" => process_stat(&real(), &state[..1], process),
-            "statm" => format!("{0} {0} 0 0 0 {0} 0\n", RESIDENT_KB / 4),
+            "statm" => format!("{0} {0} 0 0 0 {0} 0\n", resident_pages()),
             "status" => {
                 let text = map_numbers(&real(), |name| match name {
                     "VmPeak:" | "VmSize:" | "VmHWM:" | "VmRSS:" | "RssAnon:" => Some(RESIDENT_KB),
@@ -184,14 +213,31 @@ impl Machine {
                     Some("Groups") => "Groups:\t\n".into(),
                     Some("SigQ") => "SigQ:\t0/65536\n".into(),
                     Some("Cpus_allowed_list") => format!("Cpus_allowed_list:\t0-{}\n", CORES - 1),
-                    _ => format!("{line}\n"),
+                    Some("Mems_allowed") => "Mems_allowed:\t00000000,00000001\n".into(),
+                    Some("Mems_allowed_list") => "Mems_allowed_list:\t0\n".into(),
+                    Some(name) if STATUS_FIELDS.split(' ').any(|shown| shown == name) => {
+                        format!("{line}\n")
+                    }
+                    _ => String::new(),
                 });
                 lines.collect()
             }
             "io" => map_numbers(&real(), |_| Some(0)),
             "cgroup" => "0::/\n".into(),
             // Mount IDs, and the numbers of virtual devices and their inodes, are shared with the whole machine.
-            "maps" | "smaps" | "smaps_rollup" => memory_map(&real()),
+            "maps" => memory_map(&real(), |_| String::new()),
+            "smaps" => memory_map(&real(), region_statistics),
+            "smaps_rollup" => {
+                "00000000-00000000 ---p 00000000 00:00 0 [rollup]\n".to_owned()
+                    + &kilobytes(REGION_FIELDS, |_| 0)
+            }
+            "auxv" => {
+                let vector = process.map_or(Vec::new(), |process| process.start.auxiliary_vector());
+                return View::Binary(vector.into_iter().flat_map(u64::to_ne_bytes).collect());
+            }
+            "net/snmp" => counters(SNMP),
+            "net/netstat" => counters(NETSTAT),
+            "net/snmp6" => "Ip6InReceives\t0\nUdp6InDatagrams\t0\n".into(),
             "oom_score" => "0\n".into(),
             "schedstat" => format!("{} 0 0\n", process.map_or(0, |it| it.cpu)),
             _ if name.starts_with("fdinfo/") => header(&real(), 2) + "mnt_id:\t1\n",
@@ -265,7 +311,10 @@ fn process_stat(real: &str, state: &str, process: Option<&Process>) -> String {
             18 => "20".into(),
             22 => ((UPTIME + started) / TICK).to_string(),
             23 => (RESIDENT_KB << 10).to_string(),
-            24 => (RESIDENT_KB / 4).to_string(),
+            24 => (resident_pages()).to_string(),
+            28 => process
+                .map_or(0, |process| process.start.stack_pointer())
+                .to_string(),
             33 => corrected(value.parse().unwrap_or(0), process, TrapAction::ignored).to_string(),
             34 => corrected(value.parse().unwrap_or(0), process, TrapAction::caught).to_string(),
             7..=19 | 29 | 30 | 35..=37 | 39..=44 | 52 => "0".into(),
@@ -274,23 +323,28 @@ fn process_stat(real: &str, state: &str, process: Option<&Process>) -> String {
     format!("{name}) {}\n", fields.collect::<Vec<_>>().join(" "))
 }
 
-/// Repeats the description of the first processor.
-fn cpu_info(real: &str) -> String {
-    let mut text = String::new();
-    for core in 0..CORES {
-        for (name, value) in real.lines().map_while(|line| line.split_once(':')) {
-            let _ = match name.trim_end() {
-                "processor" | "core id" | "apicid" | "initial apicid" => {
-                    writeln!(text, "{name}: {core}")
-                }
-                "siblings" | "cpu cores" => writeln!(text, "{name}: {CORES}"),
-                "cpu MHz" | "bogomips" => writeln!(text, "{name}: 1000.000"),
-                _ => writeln!(text, "{name}:{value}"),
-            };
-        }
-        text.push('\n');
-    }
-    text
+fn resident_pages() -> u64 {
+    (RESIDENT_KB << 10) / page_size()
+}
+
+/// A line of the form `name: number kB` for each of the space-separated names.
+fn kilobytes(names: &str, bytes: impl Fn(&str) -> u64) -> String {
+    let lines = names
+        .split(' ')
+        .map(|name| format!("{name}: {} kB\n", bytes(name) >> 10));
+    lines.collect()
+}
+
+/// Follows each line of names by a line of zeros.
+fn counters(lines: &[&str]) -> String {
+    let pair = |line: &&str| {
+        let (protocol, names) = line.split_once(' ').unwrap_or_default();
+        format!(
+            "{line}\n{protocol}{}\n",
+            " 0".repeat(names.split(' ').count())
+        )
+    };
+    lines.iter().map(pair).collect()
 }
 
 fn header(text: &str, lines: usize) -> String {
@@ -301,19 +355,36 @@ fn is_own_program(call: &Call) -> bool {
     read_link(format!("/proc/{}/exe", call.tid.0)).ok() == read_link(OWN_PROGRAM).ok()
 }
 
-/// `maps` or `smaps`, without the location of paxosctl, the identities of files and the use of memory.
-fn memory_map(real: &str) -> String {
+/// `maps` or `smaps`, without the location of paxosctl and the identities of files. `details` follow each region.
+fn memory_map(real: &str, details: impl Fn(&Region) -> String) -> String {
     let own = read_link(OWN_PROGRAM).unwrap_or_else(|_| OWN_PROGRAM.into());
     let real = real.replace(
         &format!(" {}\n", own.display()),
         &format!(" {OWN_PROGRAM}\n"),
     );
-    let line = |line: &str| match line.split(' ').next().unwrap_or_default() {
-        "Size:" | "KernelPageSize:" | "MMUPageSize:" | "VmFlags:" => format!("{line}\n"),
-        name if name.ends_with(':') => map_numbers(line, |_| Some(0)),
-        _ => replace_columns(line, |_| [(3, "00:00".into()), (4, "0".into())]),
+    let entry = |region: &Region| {
+        let Region {
+            addresses,
+            permissions,
+            offset,
+            name,
+        } = region;
+        let (start, end) = (addresses.start, addresses.end);
+        format!(
+            "{start:08x}-{end:08x} {permissions} {offset:08x} 00:00 0 {name}\n{}",
+            details(region)
+        )
     };
-    real.lines().map(line).collect()
+    layout::shown(Region::parse(&real))
+        .iter()
+        .map(entry)
+        .collect()
+}
+
+fn region_statistics(region: &Region) -> String {
+    let sizes = kilobytes("Size", |_| region.len())
+        + &kilobytes("KernelPageSize MMUPageSize", |_| page_size());
+    sizes + &kilobytes(REGION_FIELDS, |_| 0) + "VmFlags: mr \n"
 }
 
 /// The mounts that every node has, and those of the run's own files. The others depend on the machine.

@@ -8,7 +8,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use super::clock::{MICROSECOND, Nanos, SECOND};
-use super::tracee::Tid;
+use crate::abi::tracee::Tid;
 use crate::{
     CHECKPOINT_INTERVAL, Gap, GapKind, Listing, Summary, Throttling, checksum, short_checksum,
 };
@@ -59,7 +59,7 @@ impl Recorder {
         self.summary.digest = scramble(self.summary.digest ^ word);
     }
 
-    pub fn call(&mut self, now: Nanos, words: [u64; 4]) {
+    pub fn call(&mut self, now: Nanos, words: [u64; 3]) {
         let due = (now / CHECKPOINT_INTERVAL.as_nanos() as Nanos) as usize;
         self.summary
             .checkpoints

@@ -8,12 +8,13 @@ use rand::RngExt;
 use super::breakpoints::Screened;
 use super::calls::{Call, Next, Pending, Wake};
 use super::clock::{ClockKind, MICROSECOND, MILLISECOND, Nanos};
-use super::image::CLOCK_READ;
 use super::machine::{Event, Machine, ROOT, State, ThreadId};
 use super::signals::{SignalSets, bit};
-use super::tracee::{self, Stop, Tid};
 use super::watchdog::{self, Finding, Watchdog};
 use crate::GapKind;
+use crate::abi::arch;
+use crate::abi::tracee::{self, MIN_PAGE_SIZE, Stop, Tid};
+use crate::abi::vdso::CLOCK_READ;
 
 /// The virtual time of an intercepted call.
 const CALL_TIME: Nanos = 2 * MICROSECOND;
@@ -159,7 +160,7 @@ impl Machine {
                 Stop::Exited(_) => {
                     self.exited(
                         id,
-                        call.is_some_and(|call| call.name == syscalls::Sysno::exit),
+                        call.is_some_and(|call| call.name == crate::abi::sysno::Sysno::exit),
                     );
                     return Ok(());
                 }
@@ -285,7 +286,7 @@ impl Machine {
             self.threads[id].spins += 1;
             self.recorder.trace(
                 self.now,
-                format_args!("thread {id} spins at {:#x}", tid.registers().rip),
+                format_args!("thread {id} spins at {:#x}", tid.registers().frame().pc),
             );
             self.throttle(id, MILLISECOND << spins.min(8));
         }
@@ -302,9 +303,13 @@ impl Machine {
         );
         let call = Call::new(&frame, id, thread.process, process);
         if !process.is_harness {
-            let at = &frame.registers;
+            // The offset in its page identifies the instruction, wherever the code is mapped.
+            let (number, place) = (
+                frame.registers.call(),
+                frame.registers.frame().pc % MIN_PAGE_SIZE,
+            );
             self.recorder
-                .call(self.now, [id as u64, at.orig_rax, at.rip, at.rsp]);
+                .call(self.now, [id as u64, number as u64, place]);
             let (node, [a, b, c, d, ..]) = (&self.nodes[process.node].name, call.args);
             let (inner, name) = (thread.ids[thread.ids.len() - 1], call.name);
             self.recorder.trace(
@@ -335,7 +340,7 @@ impl Machine {
     fn filter_signal(&mut self, id: ThreadId, signal: i32) -> i32 {
         let (tid, process) = (self.threads[id].tid, self.threads[id].process);
         match signal {
-            libc::SIGSEGV if self.emulate_instruction(tid, process) => {
+            libc::SIGSEGV | libc::SIGILL if self.emulate_instruction(tid, process) => {
                 self.processes[process].has_emulated = true;
                 self.charge(id, MICROSECOND);
                 return 0;
@@ -348,11 +353,7 @@ impl Machine {
                     page.hold_for.swap(0, Relaxed),
                     page.hold_token.load(Relaxed),
                 );
-                let registers = tid.registers();
-                if registers.orig_rax as i64 >= 0 && registers.rax as i64 == -i64::from(libc::EINTR)
-                {
-                    tid.set_registers(&tracee::rewound(registers));
-                }
+                arch::repeat_interrupted_call(tid);
                 self.suspend(id, State::Held(token), Some(self.now + limit));
                 return 0;
             }

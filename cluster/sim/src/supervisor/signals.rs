@@ -2,7 +2,7 @@
 
 use super::calls::Wake;
 use super::machine::{Machine, ProcessId, State, ThreadId};
-use super::tracee::{Tid, field};
+use crate::abi::tracee::{Tid, field};
 
 pub const fn bit(signal: i32) -> u64 {
     1 << (signal - 1)
@@ -96,7 +96,7 @@ impl Machine {
         if thread
             .pending
             .as_ref()
-            .is_some_and(|pending| pending.call.name == syscalls::Sysno::exit)
+            .is_some_and(|pending| pending.call.name == crate::abi::sysno::Sysno::exit)
         {
             return sets.pending;
         }

@@ -14,10 +14,10 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 
-use super::breakpoints::INT3;
 use super::descriptors::poll_now;
 use super::signals::bit;
-use super::tracee::{Stop, Tid};
+use crate::abi::tracee::{Stop, Tid};
+use crate::abi::{arch, sysno};
 
 const PERIOD_US: i64 = 20_000;
 /// User CPU time, in ticks of 10 ms, before the first examination. The interval doubles after each.
@@ -105,27 +105,27 @@ impl Watchdog {
         }
     }
 
+    /// The thread's state, and its user and system time.
+    fn sample(&self) -> (char, u64, u64) {
+        let stat = self.tid.proc_file("stat");
+        let fields = stat.rsplit(") ").next().unwrap_or_default();
+        let ticks = |index| fields.split(' ').nth(index)?.parse().ok();
+        (
+            fields.chars().next().unwrap_or_default(),
+            ticks(11).unwrap_or(0),
+            ticks(12).unwrap_or(0),
+        )
+    }
+
     /// Samples the thread. Returns whether it is a zombie.
     pub fn tick(&mut self) -> Result<bool, String> {
         self.periods += 1;
         if self.periods == 1 {
             return Ok(false);
         }
-        let stat = self.tid.proc_file("stat");
-        let fields: Vec<&str> = stat
-            .rsplit(") ")
-            .next()
-            .unwrap_or_default()
-            .split(' ')
-            .collect();
-        let [user, system] = [11, 12].map(|index| {
-            fields
-                .get(index)
-                .and_then(|ticks| ticks.parse().ok())
-                .unwrap_or(0_u64)
-        });
+        let (state, user, system) = self.sample();
         let used = (user + system).saturating_sub(*self.first_sample.get_or_insert(user + system));
-        self.asleep = if self.is_subject && fields[0] == "S" && used == self.used {
+        self.asleep = if self.is_subject && state == 'S' && used == self.used {
             self.asleep + 1
         } else {
             0
@@ -138,7 +138,7 @@ impl Watchdog {
                 .next()
                 .and_then(|number| number.parse().ok());
             let call = number
-                .and_then(syscalls::Sysno::new)
+                .and_then(sysno::name)
                 .map_or("the kernel", |call| call.name());
             return Err(format!(
                 "`{}` blocks in {call}, which is not modelled",
@@ -146,14 +146,14 @@ impl Watchdog {
             ));
         }
         // An interruption could cut a long system call short.
-        let is_in_user_mode = fields[0] == "R" && user > self.user;
+        let is_in_user_mode = state == 'R' && user > self.user;
         (self.used, self.user) = (used, user);
         if self.is_subject && is_in_user_mode && used >= self.next_examination {
             self.next_examination = (2 * used).min(OVERRUN_TICKS);
             self.has_interrupted = true;
             self.tid.interrupt();
         }
-        Ok(fields[0] == "Z")
+        Ok(state == 'Z')
     }
 
     /// Examines the thread at a [`Stop::Trap`].
@@ -177,14 +177,19 @@ impl Watchdog {
             }
         };
         // The kernel would reset the handler of a blocked SIGTRAP.
-        self.tid
-            .with_mask(|mask| mask & !bit(libc::SIGTRAP), examine)
+        let finding = self
+            .tid
+            .with_mask(|mask| mask & !bit(libc::SIGTRAP), examine);
+        // Single steps are slow in a virtual machine. If their time counted, each examination would cause a longer one.
+        let (_, user, system) = self.sample();
+        (self.first_sample, self.user) = (Some((user + system).saturating_sub(self.used)), user);
+        finding
     }
 
     /// Steps on, and yields the stack and instruction pointers.
     fn places(&self) -> impl Iterator<Item = (Reverse<u64>, u64)> {
-        std::iter::from_fn(|| self.step().map(|()| self.tid.registers()))
-            .map(|all| (Reverse(all.rsp), all.rip))
+        std::iter::from_fn(|| self.step().map(|()| self.tid.registers().frame()))
+            .map(|frame| (Reverse(frame.sp), frame.pc))
     }
 
     /// The first recurring instruction of the outermost frame, where the loop is least likely to hold a lock.
@@ -200,7 +205,8 @@ impl Watchdog {
     }
 
     fn step_state(&self) -> Option<u32> {
-        self.step().and_then(|()| self.tid.state_checksum().ok())
+        self.step()
+            .and_then(|()| arch::state_checksum(self.tid).ok())
     }
 
     fn align_wait_loop(&self) -> Option<()> {
@@ -229,15 +235,9 @@ impl Watchdog {
             .then_some(())
     }
 
-    /// Executes one instruction, unless it would enter the kernel or reveal the trap flag. A fault is discarded, and
-    /// recurs when the thread resumes.
+    /// Executes one instruction, if the thread cannot notice that. A fault is discarded, and recurs when the thread resumes.
     fn step(&self) -> Option<()> {
-        const PUSHF: u8 = 0x9c;
-
-        let registers = self.tid.registers();
-        let code = self.tid.read::<[u8; 2]>(registers.rip).ok()?;
-        let is_safe =
-            (registers.orig_rax as i64) < 0 && !matches!(code, [0x0f, 0x05] | [PUSHF | INT3, _]);
-        (is_safe && self.tid.step() == Stop::Signal(libc::SIGTRAP)).then_some(())
+        (arch::can_step(self.tid) && arch::step(self.tid) == Stop::Signal(libc::SIGTRAP))
+            .then_some(())
     }
 }

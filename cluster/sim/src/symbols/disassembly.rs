@@ -6,12 +6,11 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind, Register};
-
 use super::Symbols;
+use crate::abi::arch::{self, ABI, Instruction, Kind, Target};
 
 /// Parts of the names of functions that synchronize.
-const SYNCHRONIZING: [&str; 13] = [
+const SYNCHRONIZING: [&str; 14] = [
     ").Lock",
     ").RLock",
     "_lock",
@@ -25,6 +24,8 @@ const SYNCHRONIZING: [&str; 13] = [
     "::send",
     "cond_signal",
     "cond_broadcast",
+    // The helpers of outline atomics.
+    "__aarch64_",
 ];
 /// Parts of the names of functions whose calls depend on the state of the language's runtime or on contention.
 const INCIDENTAL: [&str; 8] = [
@@ -37,11 +38,6 @@ const INCIDENTAL: [&str; 8] = [
     "_contended",
     "__stack_chk",
 ];
-/// Go's stack check has at most this many instructions, and compares with this field of the goroutine.
-const STACK_CHECK_LENGTH: usize = 6;
-const STACK_GUARD: u64 = 0x10;
-/// The length of `endbr64; bnd jmp [slot]`.
-const PLT_ENTRY_BYTES: u64 = 11;
 
 pub struct Site {
     pub number: u32,
@@ -51,72 +47,56 @@ pub struct Site {
 
 impl Symbols {
     fn instructions(&self, code: &Range<u64>) -> impl Iterator<Item = Instruction> + use<'_> {
-        Decoder::with_ip(
-            64,
-            self.elf.code(code).unwrap_or_default(),
-            code.start,
-            DecoderOptions::NONE,
-        )
-        .into_iter()
+        arch::instructions(self.elf.code(code).unwrap_or_default(), code.start)
     }
 
     /// The instructions that run once per call. Go repeats its stack check after the stack has grown.
     pub(super) fn entries(&self, function: usize) -> impl Iterator<Item = u64> {
         self.functions[function].bodies.iter().map(|body| {
-            let is_check = |it: &Instruction| {
-                self.is_go(body.start)
-                    && it.mnemonic() == Mnemonic::Cmp
-                    && it.memory_displacement64() == STACK_GUARD
-                    && matches!(it.memory_base(), Register::R14 | Register::RCX)
-            };
-            let mut first = self
-                .instructions(body)
-                .take(STACK_CHECK_LENGTH)
-                .take_while(|it| {
-                    !matches!(
-                        it.mnemonic(),
-                        Mnemonic::Push | Mnemonic::Test | Mnemonic::Ret | Mnemonic::Jmp
-                    )
-                });
-            first
-                .find(|it| it.mnemonic() == Mnemonic::Cmp)
-                .filter(is_check)
-                .and(first.next())
-                .filter(|it| it.mnemonic() == Mnemonic::Jbe)
-                .map_or(body.start, |it| it.next_ip())
+            let code = self
+                .is_go(body.start)
+                .then(|| self.elf.code(body))
+                .flatten();
+            code.and_then(|code| arch::after_stack_check(code, body.start))
+                .unwrap_or(body.start)
         })
     }
 
     /// The calls and unconditional jumps in a body that lead to the wanted addresses.
     pub(super) fn branches(&self, body: &Range<u64>, is_wanted: &dyn Fn(u64) -> bool) -> Vec<u64> {
         let branches = self.instructions(body).filter(|instruction| {
-            matches!(instruction.mnemonic(), Mnemonic::Call | Mnemonic::Jmp)
-                && is_wanted(instruction.near_branch_target())
+            matches!(
+                instruction.kind,
+                Kind::Call(Target::Address(target)) | Kind::Jump(Target::Address(target)) if is_wanted(target)
+            )
         });
-        branches.map(|branch| branch.ip()).collect()
+        branches.map(|branch| branch.address).collect()
     }
 
     /// The name of the function that a call reaches: directly, or through the GOT or the PLT.
-    fn callee(&self, call: &Instruction) -> Option<&str> {
-        let import = |it: &Instruction| {
-            self.elf
-                .imports
-                .get(&it.ip_rel_memory_address())
-                .filter(|_| it.is_ip_rel_memory_operand())
-        };
-        let target = if call.is_ip_rel_memory_operand() {
-            self.elf.word_at(call.ip_rel_memory_address())?
-        } else {
-            call.near_branch_target()
+    fn callee(&self, target: Target) -> Option<&String> {
+        let address = match target {
+            Target::Address(address) => address,
+            Target::Slot(slot) if self.elf.imports.contains_key(&slot) => {
+                return self.elf.imports.get(&slot);
+            }
+            Target::Slot(slot) => self.elf.word_at(slot)?,
+            Target::Unknown => return None,
         };
         let stub = || {
-            self.instructions(&(target..target.saturating_add(PLT_ENTRY_BYTES)))
-                .find_map(|it| import(&it))
+            let mut entry = arch::instructions(self.elf.bytes_from(address)?, address)
+                .take(ABI.plt_instructions);
+            match entry
+                .find(|instruction| instruction.kind != Kind::Other)?
+                .kind
+            {
+                Kind::Jump(Target::Slot(slot)) => self.elf.imports.get(&slot),
+                _ => None,
+            }
         };
-        import(call)
-            .or(self.function_at(target).map(|it| &it.name))
+        self.function_at(address)
+            .map(|function| &function.name)
             .or_else(stub)
-            .map(String::as_str)
     }
 
     /// The numbers go on through the closures that share a name.
@@ -146,22 +126,23 @@ impl Symbols {
                 .flat_map(|body| self.instructions(body)),
         );
         // Assembly may have data among its code.
-        if instructions.iter().any(Instruction::is_invalid) {
+        if instructions
+            .iter()
+            .any(|instruction| instruction.kind == Kind::Invalid)
+        {
             return Vec::new();
         }
-        let sites = instructions.iter().filter_map(|it| {
-            let synchronizes = match it.mnemonic() {
-                Mnemonic::Call => {
-                    let name = self.callee(it).unwrap_or_default();
+        let sites = instructions.iter().filter_map(|instruction| {
+            let synchronizes = match instruction.kind {
+                Kind::Call(target) => {
+                    let name = self.callee(target).map_or("", String::as_str);
                     (!INCIDENTAL.iter().any(|part| name.contains(part)))
                         .then(|| SYNCHRONIZING.iter().any(|part| name.contains(part)))?
                 }
-                Mnemonic::Xchg => (it.op0_kind() == OpKind::Memory).then_some(true)?,
-                // These mostly count references.
-                Mnemonic::Inc | Mnemonic::Dec => it.has_lock_prefix().then_some(false)?,
-                _ => it.has_lock_prefix().then_some(true)?,
+                Kind::Atomic { synchronizes } => synchronizes,
+                _ => return None,
             };
-            Some((it.ip(), synchronizes))
+            Some((instruction.address, synchronizes))
         });
         sites.collect()
     }
@@ -172,13 +153,7 @@ impl Symbols {
             .elf
             .code_sections()
             .flat_map(|code| self.instructions(code))
-            .flat_map(|it| {
-                [
-                    it.near_branch_target(),
-                    it.memory_displacement64(),
-                    it.immediate32().into(),
-                ]
-            });
+            .flat_map(|instruction| instruction.references);
         operands
             .chain(self.elf.data_words().map(|it| it.1))
             .filter(|it| self.starts.contains_key(it))

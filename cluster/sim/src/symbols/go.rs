@@ -18,8 +18,10 @@ enum Layout {
     Go120,
 }
 
+/// The unit of the distances between addresses: the length of the shortest instruction.
+const PC_QUANTUM: u8 = size_of::<crate::abi::arch::Opcode>() as u8;
 /// The header after its first byte, which tells the layout.
-const MAGIC: [u8; 7] = [0xff, 0xff, 0xff, 0, 0, 1, 8];
+const MAGIC: [u8; 7] = [0xff, 0xff, 0xff, 0, 0, PC_QUANTUM, 8];
 /// Larger addresses and offsets are malformed. Sums of smaller ones cannot overflow.
 const MAX_ADDRESS: u64 = 1 << 47;
 const MAX_INLINE_DEPTH: usize = 100;
@@ -170,7 +172,7 @@ impl LineTable {
                 varint().filter(|it| end < code.end && (*it != 0 || end == code.start))?,
             );
             value = value.wrapping_add((delta >> 1) as i32 ^ -(delta as i32 & 1));
-            end += u64::from(varint()?);
+            end += u64::from(varint()?) * u64::from(PC_QUANTUM);
             Some((start..end, value))
         })
     }

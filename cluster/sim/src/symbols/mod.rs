@@ -21,6 +21,7 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::ops::Range;
 
+use crate::abi::arch::{self, Opcode};
 use crate::code::{CatalogEntry, Frame, Origin};
 use dwarf::Dwarf;
 use elf::Elf;
@@ -28,7 +29,7 @@ use go::LineTable;
 pub use names::{closest, matching};
 use origin::Origins;
 pub use selection::{LIST_SEPARATOR, with_inlined};
-pub use unwind::Registers;
+pub use unwind::unwind_ranges;
 
 /// A file is held in memory.
 const MAX_BYTES: u64 = 1 << 30;
@@ -165,12 +166,9 @@ impl Symbols {
         origin::runtime(&self.elf)
     }
 
-    /// The byte that a breakpoint replaces. `None` for `INT3` and `SYSCALL`, and for the instructions that the supervisor replaces itself.
-    pub fn opcode(&self, address: u64) -> Option<u8> {
-        match self.elf.bytes_from(address)? {
-            [] | [0xcc, ..] | [0x0f, 0x05, ..] | [0x0f, 0xc7, 0xf0..=0xff, ..] => None,
-            [first, ..] => Some(*first),
-        }
+    /// The bytes that a breakpoint replaces. `None` for an instruction that cannot have one.
+    pub fn opcode(&self, address: u64) -> Option<Opcode> {
+        arch::opcode(self.elf.bytes_from(address)?)
     }
 
     /// The starts of a function that no other function shares.

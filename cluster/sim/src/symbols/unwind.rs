@@ -3,62 +3,72 @@
 use std::collections::BTreeMap;
 
 use gimli::{
-    BaseAddresses, CfaRule, CieOrFde, EhFrame, EhFrameHdr, EndianSlice, LittleEndian, RegisterRule,
-    UnwindContext, UnwindSection, X86_64,
+    BaseAddresses, CfaRule, CieOrFde, EhFrame, EhFrameHdr, EndianSlice, LittleEndian, Register,
+    RegisterRule, UnwindContext, UnwindSection, Vendor,
 };
 
 use super::Symbols;
 use super::elf::Elf;
+use crate::abi::arch::{ABI, FrameRegisters};
 
 /// Reads a word of the stack.
 type Memory<'a> = &'a dyn Fn(u64) -> Option<u64>;
 
-#[derive(Debug, Clone, Copy)]
-pub struct Registers {
-    pub rip: u64,
-    pub rsp: u64,
-    pub rbp: u64,
-}
-
-impl Registers {
-    /// The caller of a function that has pushed nothing.
-    pub fn before_call(self, memory: Memory) -> Option<Registers> {
-        Some(Registers {
-            rip: memory(self.rsp)?,
-            rsp: self.rsp + 8,
+impl FrameRegisters {
+    /// The caller of a function that has saved nothing.
+    pub fn before_call(self, memory: Memory) -> Option<FrameRegisters> {
+        let (pc, sp) = match self.link {
+            Some(link) => (link, self.sp),
+            None => (memory(self.sp)?, self.sp + 8),
+        };
+        Some(FrameRegisters {
+            pc,
+            sp,
+            link: None,
             ..self
         })
     }
 }
 
-impl Elf {
-    fn unwind_table(&self) -> Option<(EhFrame<EndianSlice<'_, LittleEndian>>, BaseAddresses)> {
-        let (address, bytes) = self.contents(".eh_frame")?;
-        Some((
-            EhFrame::new(bytes, LittleEndian),
-            BaseAddresses::default().set_eh_frame(address),
-        ))
-    }
+/// The contents of an `.eh_frame` at `address`.
+fn unwind_table(
+    address: u64,
+    bytes: &[u8],
+) -> (EhFrame<EndianSlice<'_, LittleEndian>>, BaseAddresses) {
+    let mut table = EhFrame::new(bytes, LittleEndian);
+    // This only adds the rule for signed return addresses.
+    table.set_vendor(Vendor::AArch64);
+    (table, BaseAddresses::default().set_eh_frame(address))
+}
 
-    /// The start and the end of the code of each unwind entry.
+/// The start and the end of the code of each entry of an `.eh_frame`.
+pub fn unwind_ranges(address: u64, bytes: &[u8]) -> BTreeMap<u64, u64> {
+    let (table, bases) = unwind_table(address, bytes);
+    let mut entries = table.entries(&bases);
+    let entries = std::iter::from_fn(|| entries.next().ok()?).filter_map(|entry| match entry {
+        CieOrFde::Fde(partial) => partial.parse(EhFrame::cie_from_offset).ok(),
+        CieOrFde::Cie(_) => None,
+    });
+    entries
+        .map(|entry| (entry.initial_address(), entry.end_address()))
+        .collect()
+}
+
+impl Elf {
     pub fn unwind_ranges(&self) -> BTreeMap<u64, u64> {
-        let Some((table, bases)) = self.unwind_table() else {
-            return BTreeMap::new();
-        };
-        let mut entries = table.entries(&bases);
-        let entries = std::iter::from_fn(|| entries.next().ok()?).filter_map(|entry| match entry {
-            CieOrFde::Fde(partial) => partial.parse(EhFrame::cie_from_offset).ok(),
-            CieOrFde::Cie(_) => None,
-        });
-        entries
-            .map(|it| (it.initial_address(), it.end_address()))
-            .collect()
+        let (address, bytes) = self.contents(".eh_frame").unwrap_or_default();
+        unwind_ranges(address, bytes)
     }
 }
 
 impl Symbols {
     /// The registers of the caller of the code at `address`.
-    pub fn caller(&self, address: u64, registers: Registers, memory: Memory) -> Option<Registers> {
+    pub fn caller(
+        &self,
+        address: u64,
+        registers: FrameRegisters,
+        memory: Memory,
+    ) -> Option<FrameRegisters> {
         match self
             .go
             .as_ref()
@@ -67,16 +77,17 @@ impl Symbols {
             Some(0) => return registers.before_call(memory),
             // The frame pointer also leads back from the system stack, on which Go reads the clock.
             Some(_) => {
-                return Registers {
-                    rbp: memory(registers.rbp)?,
-                    rsp: registers.rbp + 8,
-                    ..registers
-                }
-                .before_call(memory);
+                return Some(FrameRegisters {
+                    fp: memory(registers.fp)?,
+                    pc: memory(registers.fp + 8)?,
+                    sp: registers.fp + 16,
+                    link: None,
+                });
             }
             None => {}
         }
-        let (table, bases) = self.elf.unwind_table()?;
+        let (start, bytes) = self.elf.contents(".eh_frame")?;
+        let (table, bases) = unwind_table(start, bytes);
         let entry = match self.elf.contents(".eh_frame_hdr") {
             Some((start, index)) => {
                 let bases = bases.clone().set_eh_frame_hdr(start);
@@ -93,25 +104,25 @@ impl Symbols {
             .ok()?
             .unwind_info_for_address(&table, &bases, &mut context, address)
             .ok()?;
-        let rsp = match *row.cfa() {
-            CfaRule::RegisterAndOffset {
-                register: X86_64::RSP,
-                offset,
-            } => registers.rsp.checked_add_signed(offset)?,
-            CfaRule::RegisterAndOffset {
-                register: X86_64::RBP,
-                offset,
-            } => registers.rbp.checked_add_signed(offset)?,
+        let [stack_pointer, frame_pointer, return_address] = ABI.dwarf_registers.map(Register);
+        let sp = match *row.cfa() {
+            CfaRule::RegisterAndOffset { register, offset } if register == stack_pointer => {
+                registers.sp.checked_add_signed(offset)?
+            }
+            CfaRule::RegisterAndOffset { register, offset } if register == frame_pointer => {
+                registers.fp.checked_add_signed(offset)?
+            }
             _ => return None,
         };
         let saved = |register| match row.register(register) {
-            RegisterRule::Offset(offset) => memory(rsp.checked_add_signed(offset)?),
+            RegisterRule::Offset(offset) => memory(sp.checked_add_signed(offset)?),
             _ => None,
         };
-        Some(Registers {
-            rip: saved(X86_64::RA)?,
-            rsp,
-            rbp: saved(X86_64::RBP).unwrap_or(registers.rbp),
+        Some(FrameRegisters {
+            pc: saved(return_address).or(registers.link)?,
+            sp,
+            fp: saved(frame_pointer).unwrap_or(registers.fp),
+            link: None,
         })
     }
 }

@@ -2,10 +2,8 @@
 //!
 //! `PROGRAMS=0..20000` selects the seeds. Both sides run in namespaces with only a loopback network.
 
-#[cfg(target_arch = "x86_64")]
 mod suite;
 
 fn main() {
-    #[cfg(target_arch = "x86_64")]
     suite::main();
 }

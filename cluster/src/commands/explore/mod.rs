@@ -114,11 +114,11 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
 /// Loads the system, and applies the options that restrict the search.
 fn subject(args: &ExploreArgs) -> Result<Subject, Failure> {
     let mut base = source::load(&args.system)?;
-    if args.sim
-        && !base.system.has_simulator()
-        && let Some(reason) = super::run::deterministic::refusal(&base)
-    {
-        return Err(Failure::Usage(reason.to_owned()));
+    if args.sim && !base.system.has_simulator() {
+        if let Some(reason) = super::run::deterministic::refusal(&base) {
+            return Err(Failure::Usage(reason.to_owned()));
+        }
+        super::run::deterministic::check_machine()?;
     }
     check_pinned([&base].into_iter(), &args.images)?;
     pin_images(&mut base, &args.images)?;

@@ -221,7 +221,8 @@ impl Bench<'_> {
         let plan = &test.plan;
         let is_possible = !test.mode.is_virtual()
             && !plan.system.has_simulator()
-            && deterministic::refusal(plan).is_none();
+            && deterministic::refusal(plan).is_none()
+            && deterministic::check_machine().is_ok();
         is_possible.then(|| test.changed("simulation", plan, ExecutionMode::Deterministic))?
     }
 }

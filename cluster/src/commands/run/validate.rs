@@ -371,6 +371,9 @@ fn refuse_conflicts(args: &RunArgs, runs: &RunMatrix) -> Result<(), Failure> {
                 sanitize(&run.label)
             )));
         }
+        if !args.dry_run {
+            super::deterministic::check_machine()?;
+        }
     }
     for run in runs
         .firsts

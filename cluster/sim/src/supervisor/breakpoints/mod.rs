@@ -17,17 +17,17 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 
 use super::clock::{MICROSECOND, Nanos};
-use super::image::REDIRECTION_OPCODE;
 use super::machine::{Machine, ProcessId, ThreadId};
-use super::tracee::{Frame, Stop, Tid};
 use crate::Summary;
+use crate::abi::arch::{self, ABI, Opcode};
+use crate::abi::tracee::{Frame, Stop, Tid};
+use crate::abi::vdso;
 use crate::code::CoverageOptions;
 use failpoints::Armed;
 use programs::{Program, ProgramId};
 pub use sigtrap::TrapAction;
 use stacks::RawFiring;
 
-pub const INT3: u8 = 0xcc;
 /// From this many changes on, code is patched in blocks of that size.
 const BULK_CHANGES: usize = 32;
 const BLOCK_BYTES: u64 = 16 << 10;
@@ -54,7 +54,6 @@ pub struct Space {
     program: ProgramId,
     /// The difference between addresses in memory and in the file.
     bias: u64,
-    clock_functions: [Option<u64>; 3],
     /// The entries of the journal that have been applied.
     applied: usize,
 }
@@ -115,28 +114,33 @@ impl Breakpoints {
         points: &[Point],
         is_inserted: impl Fn(Point) -> bool,
     ) {
-        let mut bytes = Vec::new();
+        let mut changes = Vec::new();
         for &point in points {
-            let byte = |original| if is_inserted(point) { INT3 } else { original };
+            let wanted = |original| {
+                if is_inserted(point) {
+                    ABI.breakpoint
+                } else {
+                    original
+                }
+            };
             match point {
-                Point::Clock => bytes.extend(
-                    space
-                        .clock_functions
-                        .iter()
-                        .flatten()
-                        .map(|&at| (at, byte(REDIRECTION_OPCODE))),
-                ),
+                Point::Clock => changes
+                    .extend(vdso::clock_functions().filter_map(|(address, code)| {
+                        Some((address, wanted(arch::opcode(code)?)))
+                    })),
                 Point::Code(program, address) if program == space.program => {
                     let original = self.programs[program]
                         .symbols()
                         .and_then(|it| it.opcode(address));
-                    bytes.extend(original.map(|it| (address.wrapping_add(space.bias), byte(it))));
+                    changes.extend(
+                        original.map(|opcode| (address.wrapping_add(space.bias), wanted(opcode))),
+                    );
                 }
                 Point::Code(..) => {}
             }
         }
-        bytes.sort_unstable();
-        let memory = (bytes.len() >= BULK_CHANGES)
+        changes.sort_unstable();
+        let memory = (changes.len() >= BULK_CHANGES)
             .then(|| {
                 File::options()
                     .read(true)
@@ -145,7 +149,7 @@ impl Breakpoints {
                     .ok()
             })
             .flatten();
-        for block in bytes.chunk_by(|one, other| one.0 / BLOCK_BYTES == other.0 / BLOCK_BYTES) {
+        for block in changes.chunk_by(|one, other| one.0 / BLOCK_BYTES == other.0 / BLOCK_BYTES) {
             if memory
                 .as_ref()
                 .is_none_or(|memory| write_block(memory, block).is_err())
@@ -153,7 +157,7 @@ impl Breakpoints {
                 // A program may have unmapped its code.
                 block
                     .iter()
-                    .for_each(|&(address, byte)| _ = tid.patch_byte(address, byte));
+                    .for_each(|(address, opcode)| _ = tid.patch(*address, opcode));
             }
         }
     }
@@ -169,13 +173,13 @@ impl Breakpoints {
     }
 }
 
-fn write_block(memory: &File, bytes: &[(u64, u8)]) -> std::io::Result<()> {
-    let start = bytes[0].0;
-    let mut code = vec![0; (bytes[bytes.len() - 1].0 - start) as usize + 1];
+fn write_block(memory: &File, changes: &[(u64, Opcode)]) -> std::io::Result<()> {
+    let start = changes[0].0;
+    let mut code = vec![0; (changes[changes.len() - 1].0 - start) as usize + size_of::<Opcode>()];
     memory.read_exact_at(&mut code, start)?;
-    bytes
-        .iter()
-        .for_each(|&(address, byte)| code[(address - start) as usize] = byte);
+    for (address, opcode) in changes {
+        code[(address - start) as usize..][..opcode.len()].copy_from_slice(opcode);
+    }
     memory.write_all_at(&code, start)
 }
 
@@ -210,8 +214,13 @@ impl Machine {
     fn executed_breakpoint(&self, id: ThreadId) -> Option<(Space, Point)> {
         let thread = &self.threads[id];
         let space = self.processes[thread.process].inherited.space?;
-        let address = thread.tid.registers().rip.wrapping_sub(1);
-        let point = if space.clock_functions.contains(&Some(address)) {
+        let address = thread
+            .tid
+            .registers()
+            .frame()
+            .pc
+            .wrapping_sub(ABI.breakpoint_advance);
+        let point = if vdso::clock_functions().any(|(start, _)| start == address) {
             Point::Clock
         } else {
             Point::Code(space.program, address.wrapping_sub(space.bias))
@@ -230,7 +239,13 @@ impl Machine {
         match (stop, hit) {
             // The watchdog's interruption overtook the signal, which its single steps would swallow.
             (Stop::Trap, Some(_)) => tid.resume(0),
-            (_, Some((space, point))) => return self.hit(id, space, point),
+            (_, Some((space, point))) => {
+                // The program's own SIGTRAP may arrive while the thread is at a breakpoint.
+                return match sigtrap::Disturbance::of_breakpoint(tid) {
+                    Some(disturbance) => self.hit(id, space, point, disturbance),
+                    None => Screened::Visible,
+                };
+            }
             (Stop::Call, _) => {
                 self.stopped_call = Some(Frame::at_entry(tid));
                 let Some(frame) = self.stopped_call.take_if(|it| sigtrap::is_sigaction(it)) else {
@@ -247,16 +262,21 @@ impl Machine {
         Screened::Hidden
     }
 
-    fn hit(&mut self, id: ThreadId, space: Space, point: Point) -> Screened {
+    fn hit(
+        &mut self,
+        id: ThreadId,
+        space: Space,
+        point: Point,
+        disturbance: sigtrap::Disturbance,
+    ) -> Screened {
         let tid = self.threads[id].tid;
         let mut registers = tid.registers();
-        registers.rip -= 1;
-        tid.set_registers(&registers);
-        let disturbance = sigtrap::Disturbance::read(tid);
+        registers.set_pc(registers.frame().pc - ABI.breakpoint_advance);
+        registers.write(tid);
         self.breakpoints.cover(point, self.now);
         let hit = CountedHit {
             point,
-            stack_pointer: registers.rsp,
+            stack_pointer: registers.frame().sp,
         };
         let was_counted = self.threads[id]
             .counted_at
@@ -280,7 +300,7 @@ impl Machine {
     /// Executes the instruction under a breakpoint that stays.
     fn step_over(&mut self, tid: Tid, space: &Space, point: Point) {
         self.breakpoints.write(tid, space, &[point], |_| false);
-        match std::iter::repeat_with(|| tid.step()).find(|it| *it != Stop::Trap) {
+        match std::iter::repeat_with(|| arch::step(tid)).find(|it| *it != Stop::Trap) {
             Some(Stop::Signal(libc::SIGTRAP)) => {
                 self.breakpoints.write(tid, space, &[point], |_| true)
             }

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use super::coverage::Probes;
 use super::{Breakpoints, Point, Space};
 use crate::code::{Location, Origin, Reply, without_ordinals};
-use crate::supervisor::image::{OWN_PROGRAM, Start};
+use crate::supervisor::image::OWN_PROGRAM;
 use crate::supervisor::machine::{Machine, ProcessId};
 use crate::symbols::{LIST_SEPARATOR, Symbols, closest, matching};
 
@@ -297,12 +297,7 @@ impl Breakpoints {
 
 impl Machine {
     /// Inserts the breakpoints into a program before its first instruction, if it belongs to a server.
-    pub fn instrument(
-        &mut self,
-        id: ProcessId,
-        start: &Start,
-        was_harness: bool,
-    ) -> io::Result<()> {
+    pub fn instrument(&mut self, id: ProcessId, was_harness: bool) -> io::Result<()> {
         let (all, process) = (&mut self.breakpoints, &mut self.processes[id]);
         let (pid, own) = (process.pid, &mut process.inherited);
         own.trap_action = own.trap_action.after_exec();
@@ -324,10 +319,10 @@ impl Machine {
         let space = Space {
             server,
             program,
-            bias: start
-                .value(libc::AT_ENTRY)?
+            bias: process
+                .start
+                .value(libc::AT_ENTRY)
                 .wrapping_sub(loaded.symbols().map_or(0, Symbols::entry_point)),
-            clock_functions: self.vdso.clock_functions(start)?,
             applied: all.journal.len(),
         };
         let probes = loaded

@@ -2,14 +2,16 @@
 //!
 //! If the signal is blocked or ignored, a breakpoint unblocks it and resets its handler, and nothing tells the earlier mask. A process
 //! with breakpoints therefore always has a handler: its own, or else the *sentinel*. A missing handler then proves that the signal
-//! was blocked. The sentinel is an `INT3` that runs with the signal blocked, and so has the effect of the default action.
+//! was blocked. The sentinel is a breakpoint that runs with the signal blocked, and so has the effect of the default action.
 
-use syscalls::Sysno;
+use crate::abi::sysno::Sysno;
 
-use crate::supervisor::image::{SCRATCH, SENTINEL, SYSCALL_INSTRUCTION};
+use crate::abi::arch::ABI;
+use crate::abi::tracee::{Frame, Stop, Tid};
+use crate::abi::vdso::{SENTINEL, SYSCALL_INSTRUCTION};
+use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::{Machine, ThreadId};
 use crate::supervisor::signals::{SignalSets, bit};
-use crate::supervisor::tracee::{Frame, Stop, Tid};
 
 const TRAP: u64 = libc::SIGTRAP as u64;
 const TRAP_BIT: u64 = bit(libc::SIGTRAP);
@@ -67,16 +69,15 @@ impl TrapAction {
 fn inject(tid: Tid, call: Sysno, arguments: &[u64]) {
     let registers = tid.registers();
     let _ = Frame::at_exit(tid, SYSCALL_INSTRUCTION).execute(call, arguments);
-    tid.set_registers(&registers);
+    registers.write(tid);
 }
 
 pub(super) fn is_sigaction(frame: &Frame) -> bool {
-    frame.registers.orig_rax == Sysno::rt_sigaction as u64
-        && frame.registers.rdi as i32 == libc::SIGTRAP
+    frame.name() == Some(Sysno::rt_sigaction) && frame.arguments()[0] as i32 == libc::SIGTRAP
 }
 
 pub(super) fn is_in_sentinel(tid: Tid) -> bool {
-    tid.registers().rip == SENTINEL + 1
+    tid.registers().frame().pc == SENTINEL + ABI.breakpoint_advance
 }
 
 /// The damage of one breakpoint.
@@ -87,10 +88,12 @@ pub(super) enum Disturbance {
 }
 
 impl Disturbance {
-    pub fn read(tid: Tid) -> Disturbance {
+    /// `None` if no breakpoint raised the SIGTRAP at which the thread has stopped.
+    pub fn of_breakpoint(tid: Tid) -> Option<Disturbance> {
+        let info = tid.signal_info();
         match SignalSets::read(tid).caught & TRAP_BIT {
-            0 => Disturbance::Unblocked(tid.signal_info()),
-            _ => Disturbance::None,
+            0 => Some(Disturbance::Unblocked(info)),
+            _ => (info[2] == ABI.breakpoint_code).then_some(Disturbance::None),
         }
     }
 
@@ -114,7 +117,7 @@ impl Machine {
         );
         tid.change_mask(|mask| mask | TRAP_BIT);
         process.inherited.trap_action.install(tid);
-        if info[2] != libc::SI_KERNEL {
+        if info[2] != ABI.breakpoint_code {
             let [group, thread] = [process.threads[0], id]
                 .map(|it| self.threads[it].ids.last().map_or(0, |id| *id as u64));
             let _ = tid.write(SCRATCH, info);
@@ -170,7 +173,7 @@ impl Machine {
         }
         if action.has_handler() && action.0[1] as i32 & libc::SA_RESETHAND != 0 {
             action.0[0] = libc::SIG_DFL as u64;
-            if tid.step_into_handler(libc::SIGTRAP) == Stop::Signal(libc::SIGTRAP) {
+            if tid.single_step(libc::SIGTRAP) == Stop::Signal(libc::SIGTRAP) {
                 action.install(tid);
                 return 0;
             }

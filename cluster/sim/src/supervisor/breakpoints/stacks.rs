@@ -2,11 +2,11 @@
 
 use super::programs::{Content, ProgramId};
 use super::{Breakpoints, Point, Space};
+use crate::abi::arch::FrameRegisters;
+use crate::abi::tracee::Tid;
 use crate::code::{Firing, Frame};
-use crate::supervisor::instructions::CodeMapping;
+use crate::supervisor::layout::Region;
 use crate::supervisor::machine::{Machine, ThreadId};
-use crate::supervisor::tracee::Tid;
-use crate::symbols::Registers;
 
 const MAX_FRAMES: usize = 40;
 const MAX_FIRINGS: usize = 2000;
@@ -19,26 +19,22 @@ pub struct RawFiring {
 impl Breakpoints {
     /// The file and the address in it of each frame.
     fn unwind(&mut self, tid: Tid, space: Space, point: Point) -> Vec<(ProgramId, u64)> {
-        let (all, mappings) = (tid.registers(), CodeMapping::all(tid));
+        let (top, regions) = (tid.registers().frame(), Region::all(tid));
         let memory = |address| tid.read::<u64>(address).ok();
-        let top = Registers {
-            rip: all.rip,
-            rsp: all.rsp,
-            rbp: all.rbp,
-        };
         let mut next = match point {
             Point::Clock => top.before_call(&memory),
-            Point::Code(..) => Some(Registers {
-                rip: top.rip + 1,
+            Point::Code(..) => Some(FrameRegisters {
+                pc: top.pc + 1,
                 ..top
             }),
         };
         let frames = std::iter::from_fn(|| {
             // A return address may already belong to the next line or function.
-            let (registers, at) = (next?, next?.rip.wrapping_sub(1));
-            let (mapping, path) = mappings
+            let (registers, at) = (next?, next?.pc.wrapping_sub(1));
+            let region = regions
                 .iter()
-                .find(|(it, _)| at.wrapping_sub(it.address) < it.length)?;
+                .find(|region| region.is_code() && region.addresses.contains(&at))?;
+            let path = &region.name;
             let id = if *path == self.programs[space.program].path {
                 space.program
             } else {
@@ -48,7 +44,7 @@ impl Breakpoints {
                 )
             };
             let symbols = self.programs[id].symbols()?;
-            let address = symbols.address_of_offset(at - mapping.address + mapping.offset)?;
+            let address = symbols.address_of_offset(at - region.addresses.start + region.offset)?;
             next = symbols.caller(address, registers, &memory);
             Some((id, address))
         });

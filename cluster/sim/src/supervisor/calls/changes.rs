@@ -1,8 +1,8 @@
 //! The calls that change files other than by writing, and the timestamps that each updates.
 
+use crate::abi::sysno::Sysno::*;
 use libc::{AT_EMPTY_PATH, AT_FDCWD, AT_SYMLINK_NOFOLLOW};
 use nix::errno::Errno;
-use syscalls::Sysno::*;
 
 use super::file_times::{Change, Identity, Timestamp};
 use super::{Answer, Call, Outcome, SUCCESS};
@@ -265,7 +265,6 @@ impl Machine {
             chmod | chown | setxattr | removexattr => Target::path(call, 0),
             lchown | lsetxattr | lremovexattr => Target::path(call, 0).with(AT_SYMLINK_NOFOLLOW),
             fchmodat => Target::at(call, 0),
-            fchmodat2 => Target::at(call, 0).with(call.int(3)),
             fchownat => Target::at(call, 0).with(call.int(4)),
             _ => Target::fd(call.args[0]),
         };
@@ -310,20 +309,6 @@ impl Machine {
             }
         }
         SUCCESS
-    }
-
-    /// A write to a shared mapping makes no call. It is taken to happen when the file is mapped, and before each `msync`.
-    pub(super) fn map_shared(&mut self, call: &Call) -> Answer {
-        if !call.is_harness
-            && call.has_flag(2, libc::PROT_WRITE)
-            && !call.has_flag(3, libc::MAP_ANONYMOUS)
-            && let Some(file) = self.identify(call, Target::fd(call.args[4]))
-        {
-            let address = self.execute(call, mmap, &[])?;
-            self.touch(call, file, Change::Contents);
-            return Ok(Outcome::Return(address));
-        }
-        Ok(Outcome::Native)
     }
 
     pub(super) fn touch_mapping(&mut self, call: &Call) {

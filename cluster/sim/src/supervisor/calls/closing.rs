@@ -6,12 +6,12 @@
 use std::io::IoSlice;
 use std::os::fd::{AsRawFd, OwnedFd};
 
-use nix::errno::Errno;
-use nix::sys::socket::{ControlMessage, MsgFlags, sendmsg};
-use syscalls::Sysno::{
+use crate::abi::sysno::Sysno::{
     accept, accept4, close, close_range, connect, dup2, dup3, epoll_pwait, epoll_wait, fcntl,
     flock, recvmsg, socketpair,
 };
+use nix::errno::Errno;
+use nix::sys::socket::{ControlMessage, MsgFlags, sendmsg};
 
 use super::{Answer, Call, OnSignal, Outcome, SUCCESS};
 use crate::supervisor::descriptors::{Descriptor, Object};
@@ -119,7 +119,7 @@ impl Machine {
                 .descriptors
                 .remember(fd, watched);
         }
-        self.pending(call).frame.registers.rdi = fd as u64;
+        *self.pending(call).frame.registers.argument(0) = fd as u64;
         let answer = match self.dispatch(&Call {
             args: call.with(0, fd),
             ..*call
@@ -127,7 +127,7 @@ impl Machine {
             Ok(Outcome::Native) => self.execute(call, call.name, &[]).map(Outcome::Return),
             answer => answer,
         };
-        self.pending(call).frame.registers.rdi = call.args[0];
+        *self.pending(call).frame.registers.argument(0) = call.args[0];
         self.processes[call.process].descriptors.forget(fd..=fd);
         self.execute(call, close, &[fd as u64]).and(answer)
     }

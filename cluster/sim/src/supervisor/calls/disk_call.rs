@@ -5,8 +5,8 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
-use syscalls::Sysno;
 
 use super::file_times::{Change, Identity};
 use super::message::Message;

@@ -1,11 +1,11 @@
-//! Opening, mapping, reading and writing files.
+//! Opening, reading and writing files.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{Read, Seek};
 use std::os::fd::AsFd;
 
+use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
-use syscalls::Sysno;
 
 use super::changes::Target;
 use super::file_times::{Change, Identity};
@@ -13,7 +13,6 @@ use super::message::Message;
 use super::{Answer, Call, Outcome};
 use crate::supervisor::descriptors::poll_now;
 use crate::supervisor::image::SCRATCH;
-use crate::supervisor::instructions::CodeMapping;
 use crate::supervisor::machine::Machine;
 
 /// The alignment that `O_DIRECT` needs on a disk, although not on tmpfs.
@@ -51,11 +50,7 @@ impl Machine {
         }
         let name = path.rsplit('/').next().unwrap_or_default();
         let only_reads = flags & (libc::O_ACCMODE | libc::O_CREAT) == libc::O_RDONLY;
-        if only_reads
-            && (path.starts_with("/proc/")
-                || path.starts_with("/sys/")
-                || RELATIVE_PROC_FILES.contains(&name))
-        {
+        if only_reads && (path.starts_with("/proc/") || RELATIVE_PROC_FILES.contains(&name)) {
             return self.open_view(call, flags);
         }
         if call.is_harness && !self.has_fifos {
@@ -64,7 +59,8 @@ impl Machine {
         if !call.is_harness {
             self.note_open(call, target, &path, flags)?;
         }
-        if !(self.has_fifos || has(libc::O_CREAT) || has(libc::O_TRUNC) || has(libc::O_TMPFILE)) {
+        let changes = has(libc::O_CREAT) || has(libc::O_TRUNC) || has(libc::O_TMPFILE);
+        if !(self.has_fifos || changes || has(libc::O_DIRECT)) {
             return Ok(Outcome::Native);
         }
         let before = self.status(call, target);
@@ -80,7 +76,18 @@ impl Machine {
                 flags,
             );
         }
-        let fd = self.execute(call, call.name, &[])?;
+        let fd = match self.execute(call, call.name, &[]) {
+            // Before Linux 6.6, tmpfs creates the file and then refuses the flag.
+            Err(Errno::EINVAL) if has(libc::O_DIRECT) => {
+                let flags = flags & !(libc::O_DIRECT | libc::O_EXCL);
+                self.execute(
+                    call,
+                    Sysno::openat,
+                    &[target.dir, target.path, flags as u64, mode],
+                )?
+            }
+            fd => fd?,
+        };
         match before {
             _ if call.is_harness => {}
             Some(_) if has(libc::O_TMPFILE) => {
@@ -231,34 +238,5 @@ impl Machine {
         (is_at_end || (offset | Message::of(call)?.len() as u64).is_multiple_of(SECTOR))
             .then_some(())
             .ok_or(Errno::EINVAL)
-    }
-
-    /// A mapping that is readable and executable, as that of a library.
-    pub(super) fn map_code(&mut self, call: &Call) -> Answer {
-        if call.is_harness || call.has_flag(3, libc::MAP_ANONYMOUS | libc::MAP_SHARED) {
-            return Ok(Outcome::Native);
-        }
-        let address = self.execute(call, call.name, &[])?;
-        let file = File::from(
-            self.processes[call.process]
-                .descriptors
-                .duplicate(call.int(4))?,
-        );
-        let link = format!("/proc/{}/fd/{}", call.tid.0, call.int(4));
-        self.recorder.program_at(
-            &fs::read_link(&link).unwrap_or_default().to_string_lossy(),
-            &link,
-        );
-        // Unpatched code still works, and a replay shows whether it matters.
-        let _ = self.patch_code(
-            call.tid,
-            &file,
-            &CodeMapping {
-                address,
-                length: call.args[1],
-                offset: call.args[5],
-            },
-        );
-        Ok(Outcome::Return(address))
     }
 }

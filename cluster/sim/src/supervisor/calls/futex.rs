@@ -10,9 +10,9 @@ use nix::errno::Errno;
 
 use super::time::TIMESPEC;
 use super::{Answer, Call, OnSignal, Outcome, SUCCESS, Wake};
+use crate::abi::tracee::MIN_PAGE_SIZE;
 use crate::supervisor::clock::{ClockKind, Deadline};
 use crate::supervisor::machine::{Machine, NodeId, ProcessId, ThreadId};
-use crate::supervisor::tracee::PAGE_SIZE;
 
 const ANY_BITS: u32 = u32::MAX;
 
@@ -60,7 +60,7 @@ impl FutexQueue {
 fn key(call: &Call, address: u64) -> Key {
     match call.has_flag(1, libc::FUTEX_PRIVATE_FLAG) {
         true => Key::Private(call.process, address),
-        false => Key::Shared(call.node, address % PAGE_SIZE),
+        false => Key::Shared(call.node, address % MIN_PAGE_SIZE),
     }
 }
 
@@ -200,7 +200,7 @@ impl Machine {
     pub fn recheck_shared_futexes(&mut self, node: NodeId) {
         let waiters = self
             .futexes
-            .between(Key::Shared(node, 0), Key::Shared(node, PAGE_SIZE));
+            .between(Key::Shared(node, 0), Key::Shared(node, MIN_PAGE_SIZE));
         let changed = waiters.filter(|waiter| {
             self.threads[waiter.thread].tid.read(waiter.address) != Ok(waiter.value)
         });

@@ -10,7 +10,7 @@ use super::io::MAX_TRANSFER;
 use super::message::Message;
 use super::sync::Disk;
 use super::{Answer, Call, Outcome, SUCCESS, Wake};
-use crate::page::{REPLY_BYTES, request};
+use crate::abi::page::{REPLY_BYTES, request};
 use crate::supervisor::beacon::Readiness;
 use crate::supervisor::clock::{Clock, ClockKind, MICROSECOND};
 use crate::supervisor::descriptors::{Descriptor, Handle, Object};

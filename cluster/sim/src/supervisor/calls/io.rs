@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
+use crate::abi::sysno::Sysno;
 use libc::{POLLIN, POLLOUT};
 use nix::errno::Errno;
 use nix::sys::socket::{SockType, getsockopt, sockopt};
 use nix::sys::time::TimeValLike;
-use syscalls::Sysno;
 
 use super::message::Message;
 use super::{Answer, Call, OnSignal, Outcome};

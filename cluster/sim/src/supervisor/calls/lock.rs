@@ -4,9 +4,9 @@
 
 use std::os::fd::AsRawFd;
 
+use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 use rand::RngExt;
-use syscalls::Sysno;
 
 use super::{Answer, Call, OnSignal, Outcome, SUCCESS, Wake};
 use crate::supervisor::clock::{MICROSECOND, MILLISECOND};
@@ -56,6 +56,13 @@ impl Machine {
                 self.async_nodes.insert(call.node);
                 Ok(Outcome::Native)
             }
+            // Before Linux 6.6, tmpfs refuses `O_DIRECT`.
+            libc::F_SETFL => {
+                let buffered = call.with(2, call.int(2) & !libc::O_DIRECT);
+                let set = self.execute(call, call.name, &[]);
+                set.or_else(|_| self.execute(call, call.name, &buffered))
+                    .map(Outcome::Return)
+            }
             // Breaking a lease would block another process in `open`.
             libc::F_SETLEASE => self.unmodelled(call, "F_SETLEASE", Errno::EINVAL),
             _ => Ok(Outcome::Native),
@@ -93,10 +100,9 @@ impl Machine {
             _ => (libc::F_OFD_SETLK, call.tid.read(call.args[2])?),
         };
         let is_of_process = call.int(1) == libc::F_SETLKW;
+        let number = self.pending(call).frame.registers.call();
         // SAFETY: the record has the size of `struct flock`.
-        match Errno::result(unsafe {
-            libc::syscall(call.name as i64, fd, attempt, &raw mut record)
-        }) {
+        match Errno::result(unsafe { libc::syscall(number, fd, attempt, &raw mut record) }) {
             Ok(_) if !is_of_process => SUCCESS,
             // Linux takes the lock, notices the `close`, and releases it.
             Ok(_) if i32::from(record[0] as i16) == libc::F_UNLCK => Err(Errno::EBADF),

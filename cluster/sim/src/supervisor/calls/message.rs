@@ -3,12 +3,12 @@
 use std::mem::offset_of;
 use std::net::{IpAddr, SocketAddr};
 
+use crate::abi::sysno::Sysno::*;
 use nix::errno::Errno;
-use syscalls::Sysno::*;
 
 use super::ancillary::ControlMessage;
 use super::{Answer, Call, Outcome};
-use crate::supervisor::tracee::{Span, Tid};
+use crate::abi::tracee::{Span, Tid};
 
 /// Of `sendmmsg` and `recvmmsg`, this is the first.
 pub struct Message {

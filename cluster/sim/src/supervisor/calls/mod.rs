@@ -14,6 +14,7 @@ mod futex;
 mod hypercall;
 mod io;
 mod lock;
+mod memory;
 mod message;
 mod poll;
 mod process;
@@ -29,14 +30,14 @@ mod views;
 
 use std::rc::Rc;
 
+use crate::abi::sysno::Sysno::{self, *};
 use nix::errno::Errno;
-use syscalls::Sysno::{self, *};
 
 use super::clock::{Deadline, Nanos};
 use super::descriptors::Handle;
 use super::machine::{Machine, NodeId, Process, ProcessId, State, ThreadId};
-use super::tracee::{Frame, Tid};
 use crate::GapKind;
+use crate::abi::tracee::{Frame, Tid};
 pub use directory::Directories;
 pub use file_times::FileTimes;
 pub use futex::FutexQueue;
@@ -63,7 +64,7 @@ pub struct Call {
 impl Call {
     pub fn new(frame: &Frame, thread: ThreadId, id: ProcessId, process: &Process) -> Call {
         Call {
-            name: Sysno::new(frame.registers.orig_rax as usize).unwrap_or(UNKNOWN),
+            name: frame.name().unwrap_or(UNKNOWN),
             args: frame.arguments(),
             tid: frame.tid,
             thread,
@@ -338,7 +339,8 @@ impl Machine {
 
     fn interrupt(&mut self, call: &Call, on_signal: OnSignal) -> i64 {
         self.futexes.remove(call.thread);
-        // The kernel applies a temporary mask and a restart code only when it leaves a real call.
+        // The kernel applies a temporary mask and a restart code only when it leaves a real call. That call also restores the
+        // first argument for a restart; one with a mask is never restarted.
         let _ = match self.pending(call).mask {
             Some(mask) => self.execute(call, rt_sigsuspend, &[mask, 8]),
             None => self.execute(call, gettid, &[]),
@@ -406,14 +408,14 @@ impl Machine {
 
             open | openat | creat => self.open(call),
             getdents64 => self.list_directory(call),
-            mmap if call.has_flag(3, libc::MAP_SHARED) => self.map_shared(call),
-            mmap => self.map_code(call),
+            mmap => self.map(call),
+            mremap => self.remap(call),
             readlink | readlinkat => self.readlink(call),
             mknod | mknodat | mkdir | mkdirat | rmdir | unlink | unlinkat | link | linkat
             | symlink | symlinkat | rename | renameat | renameat2 => self.change_entries(call),
             truncate | ftruncate | fallocate | copy_file_range => self.change_contents(call),
-            chmod | fchmod | fchmodat | fchmodat2 | chown | fchown | lchown | fchownat
-            | setxattr | lsetxattr | fsetxattr | removexattr | lremovexattr | fremovexattr => {
+            chmod | fchmod | fchmodat | chown | fchown | lchown | fchownat | setxattr
+            | lsetxattr | fsetxattr | removexattr | lremovexattr | fremovexattr => {
                 self.change_attributes(call)
             }
             utime | utimes | futimesat | utimensat => self.set_file_times(call),
@@ -428,7 +430,9 @@ impl Machine {
             statx => self.statx(call),
             statfs | fstatfs => self.statfs(call),
 
-            clock_gettime | gettimeofday | time | adjtimex | clock_adjtime => self.get_time(call),
+            clock_gettime | clock_getres | gettimeofday | time | adjtimex | clock_adjtime => {
+                self.get_time(call)
+            }
             nanosleep | clock_nanosleep => self.sleep(call),
             sched_yield => Ok(Outcome::Yield),
             alarm | setitimer | getitimer => self.interval_timer(call),
@@ -453,7 +457,7 @@ impl Machine {
             sethostname => self.sethostname(call),
             semop | semtimedop | msgsnd | msgrcv => self.system_v(call),
 
-            getrandom | getcpu | getrusage | times | sysinfo | getgroups | mincore => {
+            getrandom | getcpu | getrusage | times | sysinfo | getgroups | mincore | uname => {
                 self.describe_resources(call)
             }
             sched_getaffinity | sched_setaffinity | getpriority | setpriority => {
@@ -465,8 +469,8 @@ impl Machine {
             rseq if call.is_harness => Ok(Outcome::Native),
             rseq => Err(Errno::ENOSYS),
 
-            UNKNOWN => match self.pending(call).frame.registers.orig_rax as i64 {
-                crate::page::HYPERCALL if call.is_harness => self.hypercall(call),
+            UNKNOWN => match self.pending(call).frame.registers.call() {
+                crate::abi::page::HYPERCALL if call.is_harness => self.hypercall(call),
                 number => self.unmodelled(call, format!("system call {number}"), Errno::ENOSYS),
             },
             name => self.unmodelled(call, name, Errno::ENOSYS),

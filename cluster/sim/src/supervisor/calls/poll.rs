@@ -2,9 +2,9 @@
 
 use std::os::fd::AsRawFd;
 
+use crate::abi::sysno::Sysno;
 use libc::{POLLERR, POLLHUP, POLLIN, POLLNVAL, POLLOUT, POLLPRI, pollfd};
 use nix::errno::Errno;
-use syscalls::Sysno;
 
 use super::time::{TIMESPEC, TIMEVAL, encode};
 use super::{Answer, Call, OnSignal, Outcome, SUCCESS};
@@ -53,17 +53,15 @@ impl Machine {
         let count = self.execute(call, call.name, &call.with(3, 0))?;
         let mut ready = call
             .tid
-            .read_all::<[u32; 3]>(call.args[1], count as usize)?;
+            .read_all::<libc::epoll_event>(call.args[1], count as usize)?;
         for [wanted, data, inode] in interests.lines().filter_map(epoll_interest) {
             if let Some(Object::Socket(id)) = self.objects.by_inode(inode)
                 && self.network.hosts[call.node].approximated.contains(&id)
                 && wanted as i16 != 0
             {
-                let own = ready
-                    .iter_mut()
-                    .find(|event| event[1..] == [data as u32, (data >> 32) as u32]);
+                let own = ready.iter_mut().find(|event| { event.u64 } == data);
                 own.into_iter().for_each(|event| {
-                    event[0] = self.network.sockets[id].poll_events() as u32 & wanted as u32
+                    event.events = self.network.sockets[id].poll_events() as u32 & wanted as u32
                 });
             }
         }

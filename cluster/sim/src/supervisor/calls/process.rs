@@ -1,7 +1,7 @@
 //! Waiting for other processes, exiting, and the creation of nodes.
 
+use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
-use syscalls::Sysno;
 
 use super::time::TIMESPEC;
 use super::{Answer, Call, OnSignal, Outcome, SUCCESS};

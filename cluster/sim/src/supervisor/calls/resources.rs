@@ -1,7 +1,7 @@
 //! Calls that describe the machine or its load, and `getrandom`.
 
+use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
-use syscalls::Sysno;
 
 use super::io::MAX_RANDOM;
 use super::time::{TIMEVAL, encode};
@@ -9,7 +9,7 @@ use super::{Answer, Call, Outcome};
 use crate::supervisor::clock::{ClockKind, SECOND};
 use crate::supervisor::machine::Machine;
 use crate::supervisor::procfs::{CORES, MEMORY_BYTES, RESIDENT_KB, TICK};
-use crate::supervisor::tracee::PAGE_SIZE;
+use crate::{kernel_files, platform};
 
 /// The kernel's encoding of the nice value 0.
 const DEFAULT_PRIORITY: i32 = 20;
@@ -106,11 +106,24 @@ impl Machine {
                     0,
                 )
             }
+            Sysno::uname => {
+                self.execute(call, call.name, &[])?;
+                let mut names: libc::utsname = tid.read(first)?;
+                let field = |text: &str| {
+                    std::array::from_fn(|at| *text.as_bytes().get(at).unwrap_or(&0) as libc::c_char)
+                };
+                (names.release, names.version) =
+                    (field(kernel_files::RELEASE), field(kernel_files::VERSION));
+                (tid.write(first, names), 0)
+            }
             // Every mapped page appears resident.
             Sysno::mincore => {
                 self.execute(call, call.name, &[])?;
                 (
-                    tid.write_all(third, &vec![1_u8; second.div_ceil(PAGE_SIZE) as usize]),
+                    tid.write_all(
+                        third,
+                        &vec![1_u8; second.div_ceil(platform::page_size()) as usize],
+                    ),
                     0,
                 )
             }

@@ -2,19 +2,19 @@
 
 use std::rc::Rc;
 
+use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 use nix::unistd::{Pid, getpgid};
-use syscalls::Sysno;
 
 use super::message::Message;
 use super::time::TIMESPEC;
 use super::{Answer, Call, OnSignal, Outcome};
+use crate::abi::tracee::field;
 use crate::supervisor::beacon::Readiness;
 use crate::supervisor::descriptors::{Descriptor, Handle, Object};
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::{Machine, ProcessId, ThreadId};
 use crate::supervisor::signals::SignalSets;
-use crate::supervisor::tracee::field;
 
 impl Machine {
     /// The threads in the caller's PID namespace, with their IDs there.

@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
+use crate::abi::sysno::Sysno;
 use libc::{POLLIN, POLLOUT};
 use nix::errno::Errno;
 use nix::sys::socket::sockopt::{ReceiveTimeout, SendTimeout};
 use nix::sys::socket::{getsockopt, setsockopt};
 use nix::unistd::{Whence, lseek};
-use syscalls::Sysno;
 
 use super::message::Message;
 use super::{Answer, Call, Outcome, SUCCESS};

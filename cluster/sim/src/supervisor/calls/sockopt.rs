@@ -3,9 +3,9 @@
 use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, OwnedFd};
 
+use crate::abi::sysno::Sysno;
 use libc::{IPPROTO_TCP, SOL_SOCKET};
 use nix::errno::Errno;
-use syscalls::Sysno;
 
 use super::{Answer, Call, Outcome, SUCCESS};
 use crate::supervisor::clock::{MILLISECOND, SECOND};

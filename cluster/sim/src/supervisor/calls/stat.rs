@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixDatagram;
 
+use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 use nix::sys::memfd::{MFdFlags, memfd_create};
-use syscalls::Sysno;
 
 use super::changes::Target;
 use super::file_times::{Identity, Timestamp};
@@ -17,8 +17,8 @@ use crate::supervisor::machine::{Machine, ROOT};
 use crate::supervisor::project::inode_of;
 
 /// Only procfs has this block size.
-const PROC_BLOCK: i64 = 1024;
-const PROC_LINKS: u64 = 100;
+const PROC_BLOCK: libc::blksize_t = 1024;
+const PROC_LINKS: libc::nlink_t = 100;
 /// Above the numbers of ordinary files, but within the `int` that `netstat` reads.
 const FIRST_TRANSIENT_INODE: u64 = 1 << 30;
 /// Every file system appears to have this size, and to be nine tenths empty.
@@ -51,10 +51,10 @@ pub struct FileTable {
 struct Metadata {
     identity: Identity,
     mode: u32,
-    links: u64,
+    links: libc::nlink_t,
     owner: [u32; 2],
     size: i64,
-    block: i64,
+    block: libc::blksize_t,
     sectors: i64,
     /// Of access, modification, change and birth.
     times: [Timestamp; 4],
@@ -124,6 +124,10 @@ impl Machine {
         let is_proc_root = file.block == PROC_BLOCK && inode == 1;
         if is_proc_root {
             file.links = PROC_LINKS;
+        }
+        // Since Linux 6.2, the size of `/proc/PID/fd` is the number of descriptors.
+        if file.block == PROC_BLOCK {
+            file.size = 0;
         }
         // The harness compares the other fields with those that its devices see.
         if call.is_harness {
@@ -264,10 +268,10 @@ impl Machine {
                 stat.stx_ino,
             ],
             mode: stat.stx_mode.into(),
-            links: stat.stx_nlink.into(),
+            links: stat.stx_nlink as _,
             owner: [stat.stx_uid, stat.stx_gid],
             size: stat.stx_size as i64,
-            block: stat.stx_blksize.into(),
+            block: stat.stx_blksize as _,
             sectors: stat.stx_blocks as i64,
             times: [[stat.stx_mtime.tv_sec, stat.stx_mtime.tv_nsec.into()]; 4],
         };
@@ -276,8 +280,10 @@ impl Machine {
         (stat.stx_dev_major, stat.stx_dev_minor) = (libc::major(device), libc::minor(device));
         (stat.stx_ino, stat.stx_mnt_id, [stat.stx_uid, stat.stx_gid]) = (inode, device, file.owner);
         (stat.stx_mode, stat.stx_nlink, stat.stx_size) =
-            (file.mode as u16, file.links as u32, file.size as u64);
+            (file.mode as u16, file.links as _, file.size as u64);
         (stat.stx_blksize, stat.stx_blocks) = (file.block as u32, file.sectors as u64);
+        // Newer kernels and some file systems fill in more or fewer fields.
+        stat.stx_mask = libc::STATX_BASIC_STATS | libc::STATX_BTIME | libc::STATX_MNT_ID;
         let fields = [
             &mut stat.stx_atime,
             &mut stat.stx_mtime,
@@ -331,7 +337,7 @@ impl Machine {
         };
         (stat.f_blocks, stat.f_bfree, stat.f_bavail) = (blocks, free, free);
         (stat.f_files, stat.f_ffree) = (blocks, blocks / 10 * 9);
-        stat.f_fsid = crate::supervisor::tracee::zeroed::<libc::statfs>().f_fsid;
+        stat.f_fsid = crate::abi::tracee::zeroed::<libc::statfs>().f_fsid;
         call.tid.write(call.args[1], stat).and(SUCCESS)
     }
 }

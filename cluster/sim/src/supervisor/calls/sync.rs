@@ -6,9 +6,9 @@
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 
+use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 use rand::RngExt;
-use syscalls::Sysno;
 
 use super::changes::Target;
 use super::{Answer, Call, Outcome};
@@ -66,7 +66,11 @@ impl Machine {
         let Some(path) = self.pass_disk_path(call)? else {
             return Ok(0);
         };
-        let Ok(dir) = self.execute(call, Sysno::open, &[path, libc::O_DIRECTORY as u64]) else {
+        let Ok(dir) = self.execute(
+            call,
+            Sysno::openat,
+            &[libc::AT_FDCWD as u64, path, libc::O_DIRECTORY as u64],
+        ) else {
             return self
                 .unmodelled(call, format!("{} in an image", call.name), Errno::EIO)
                 .and(Ok(0));

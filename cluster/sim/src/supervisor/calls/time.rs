@@ -1,8 +1,8 @@
 //! Clock reads, timeouts and sleeps.
 
+use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 use rand::RngExt;
-use syscalls::Sysno;
 
 use super::{Answer, Call, OnSignal, Outcome, SUCCESS};
 use crate::supervisor::clock::{ClockKind, Deadline, MICROSECOND, MILLISECOND, Nanos, SECOND};
@@ -116,6 +116,11 @@ impl Machine {
                     id => self.read_clock(call.process, clock_kind(id)?),
                 };
                 call.tid.write(second, encode(time, TIMESPEC))?;
+            }
+            // The real resolution of the coarse clocks depends on the kernel's configuration.
+            Sysno::clock_getres => {
+                self.execute(call, call.name, &[])?;
+                call.tid.write(second, encode(1, TIMESPEC))?;
             }
             // `adjtimex` shows a synchronized clock without error.
             _ => {

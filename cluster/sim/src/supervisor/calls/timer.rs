@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
+use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
-use syscalls::Sysno;
 
 use super::message::Message;
 use super::time::{TIMESPEC, TIMEVAL, clock_kind, encode};

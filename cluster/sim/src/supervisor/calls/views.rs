@@ -1,11 +1,11 @@
-//! Replaces open files of `/proc` and `/sys` by snapshots. A snapshot is a memfd that is named after its file.
+//! Replaces open files of `/proc` by snapshots. A snapshot is a memfd that is named after its file.
 
 use std::fs;
 use std::io::{Read, Seek};
 use std::os::unix::fs::FileExt;
 
+use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
-use syscalls::Sysno;
 
 use super::{Answer, Call, Outcome};
 use crate::supervisor::image::SCRATCH;
@@ -15,13 +15,11 @@ use crate::supervisor::procfs::View;
 const UPTIME: &str = "/proc/uptime";
 
 impl Machine {
-    /// Opens a file that may belong to `/proc` or `/sys`.
+    /// Opens a file that may belong to `/proc`.
     pub(super) fn open_view(&mut self, call: &Call, flags: i32) -> Answer {
         let fd = self.execute(call, call.name, &[])?;
         let (path, mut file) = (call.tid.path_of(fd as i32), self.file(call, fd)?);
-        if !(path.starts_with("/proc/") || path.starts_with("/sys/"))
-            || !file.metadata().is_ok_and(|found| found.is_file())
-        {
+        if !path.starts_with("/proc/") || !file.metadata().is_ok_and(|found| found.is_file()) {
             return Ok(Outcome::Return(fd));
         }
         let real = || {
@@ -32,13 +30,14 @@ impl Machine {
         if !call.is_harness {
             self.recorder.trace(self.now, format_args!("  {path:?}"));
         }
-        let text = match self.view(call, &path, real) {
+        let bytes = match self.view(call, &path, real) {
             View::Real => return Ok(Outcome::Return(fd)),
             View::Missing => Err(Errno::ENOENT),
-            View::Text(text) => Ok(text),
+            View::Text(text) => Ok(text.into_bytes()),
+            View::Binary(bytes) => Ok(bytes),
         };
         self.execute(call, Sysno::close, &[fd])?;
-        let text = text?;
+        let bytes = bytes?;
         if path == UPTIME {
             self.trace_positional_reads(call)?;
         }
@@ -50,7 +49,7 @@ impl Machine {
             &[SCRATCH, (flags & libc::O_CLOEXEC != 0).into()],
         )?;
         self.file(call, fd)?
-            .write_all_at(text.as_bytes(), 0)
+            .write_all_at(&bytes, 0)
             .expect("memory for a small file");
         Ok(Outcome::Return(fd))
     }

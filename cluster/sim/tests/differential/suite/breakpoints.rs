@@ -63,15 +63,17 @@ pub fn sigtrap() -> Result<String, Box<dyn std::error::Error>> {
         (handler, SaFlags::SA_NODEFER),
         (handler, SaFlags::SA_RESETHAND),
     ];
-    // SAFETY: the instruction only raises the signal.
-    let senders: [fn(); 3] = [
+    let senders: &[fn()] = &[
         || _ = raise(Signal::SIGTRAP),
         || _ = kill(Pid::this(), Signal::SIGTRAP),
+        // A handler would return to aarch64's `BRK` itself.
+        // SAFETY: the instruction only raises the signal.
+        #[cfg(target_arch = "x86_64")]
         || unsafe { std::arch::asm!("int3") },
     ];
     for ((handler, flags), send) in actions
         .into_iter()
-        .flat_map(|action| senders.map(|send| (action, send)))
+        .flat_map(|action| senders.iter().map(move |send| (action, send)))
     {
         for mask in [SigSet::empty(), SigSet::all()] {
             // SAFETY: this process has one thread.

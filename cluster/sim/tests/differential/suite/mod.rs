@@ -3,7 +3,7 @@
 /// Makes a system call, and returns a `nix::Result<i64>`.
 macro_rules! call {
     ($name:ident $(, $argument:expr)* $(,)?) => {
-        crate::suite::raw_call(syscalls::Sysno::$name, &[$($argument as usize),*])
+        crate::suite::raw_call(stringify!($name), &[$($argument as usize),*])
     };
 }
 
@@ -30,11 +30,37 @@ use program::Program;
 /// Programs per simulation. Each simulation has its own schedule.
 const BATCH: u64 = 50;
 
-fn raw_call(name: syscalls::Sysno, arguments: &[usize]) -> nix::Result<i64> {
+fn raw_call(name: &str, arguments: &[usize]) -> nix::Result<i64> {
     let [a, b, c, d, e, f] =
         std::array::from_fn(|index| arguments.get(index).copied().unwrap_or(0));
     // SAFETY: the callers pass live buffers of the sizes that their calls need.
-    Errno::result(unsafe { libc::syscall(name as i64, a, b, c, d, e, f) })
+    Errno::result(unsafe {
+        if let Ok(call) = name.parse::<syscalls::Sysno>() {
+            libc::syscall(call as i64, a, b, c, d, e, f)
+        } else {
+            // aarch64 lacks these, and its C library makes their successors.
+            i64::from(match name {
+                "alarm" => libc::alarm(a as _) as i32,
+                "chmod" => libc::chmod(a as _, b as _),
+                "dup2" => libc::dup2(a as _, b as _),
+                "epoll_wait" => libc::epoll_wait(a as _, b as _, c as _, d as _),
+                "lchown" => libc::lchown(a as _, b as _, c as _),
+                "link" => libc::link(a as _, b as _),
+                "mkdir" => libc::mkdir(a as _, b as _),
+                "mknod" => libc::mknod(a as _, b as _, c as _),
+                "open" => libc::open(a as _, b as _, c),
+                "pause" => libc::pause(),
+                "pipe" => libc::pipe(a as _),
+                "poll" => libc::poll(a as _, b as _, c as _),
+                "rmdir" => libc::rmdir(a as _),
+                "select" => libc::select(a as _, b as _, c as _, d as _, e as _),
+                "symlink" => libc::symlink(a as _, b as _),
+                "unlink" => libc::unlink(a as _),
+                "utimes" => libc::utimes(a as _, b as _),
+                _ => panic!("no system call {name}"),
+            })
+        }
+    })
 }
 
 fn parse_range(text: &str) -> Option<Range<u64>> {

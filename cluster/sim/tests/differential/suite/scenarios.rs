@@ -6,6 +6,7 @@ use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -40,6 +41,8 @@ pub const ALL: &[Scenario] = named![
     proc_files,
     scheduling,
     calibration_loop,
+    large_mappings,
+    spin_lock,
     sigtrap
 ];
 
@@ -262,4 +265,70 @@ fn calibration_loop() -> Printed {
         start.elapsed() > Duration::from_micros(1)
     };
     Ok((0..10).all(|_| (0..16).any(is_measurable)).to_string())
+}
+
+/// The supervisor places these mappings itself.
+fn large_mappings() -> Printed {
+    const MIB: i64 = 1 << 20;
+    let map = |hint: i64, length: i64| {
+        let (access, flags) = (
+            libc::PROT_READ | libc::PROT_WRITE,
+            libc::MAP_PRIVATE | libc::MAP_ANONYMOUS,
+        );
+        call!(mmap, hint, length, access, flags, -1_i64, 0)
+    };
+    let grow =
+        |address: i64, from: i64, to: i64| call!(mremap, address, from, to, libc::MREMAP_MAYMOVE);
+    let first = map(0, 64 * MIB)?;
+    call!(munmap, first + 4 * MIB, 56 * MIB)?;
+    let (hinted, displaced) = (map(first + 16 * MIB, 4 * MIB)?, map(first, 128 * MIB)?);
+    call!(getcwd, first, 4096)?;
+    let (extended, moved) = (
+        grow(first, 4 * MIB, 8 * MIB)?,
+        grow(first, 8 * MIB, 256 * MIB)?,
+    );
+    let keeps_contents = call!(chdir, moved).is_ok();
+    let placed = [
+        hinted == first + 16 * MIB,
+        displaced != first,
+        extended == first,
+        moved != first,
+    ];
+    Ok(format!(
+        "{placed:?} {keeps_contents} {:?} {:?}",
+        map(0, 1 << 62),
+        grow(first, 4 * MIB, 8 * MIB)
+    ))
+}
+
+/// A thread that waits without a system call, in an atomic operation, lets the holder of the lock run.
+fn spin_lock() -> Printed {
+    static IS_LOCKED: AtomicBool = AtomicBool::new(true);
+    thread::spawn(|| {
+        thread::sleep(Duration::from_millis(2));
+        IS_LOCKED.store(false, Ordering::SeqCst);
+    });
+    while swap_true(&IS_LOCKED) {}
+    Ok(format!("{IS_LOCKED:?}"))
+}
+
+#[cfg(not(target_arch = "aarch64"))]
+fn swap_true(flag: &AtomicBool) -> bool {
+    flag.swap(true, Ordering::SeqCst)
+}
+
+/// Uses an exclusive sequence, which the compiler avoids on most processors.
+#[cfg(target_arch = "aarch64")]
+fn swap_true(flag: &AtomicBool) -> bool {
+    let old: u32;
+    // SAFETY: the sequence only swaps the flag.
+    unsafe {
+        std::arch::asm!(
+            "2: ldaxrb {old:w}, [{flag}]",
+            "stlxrb {failed:w}, {one:w}, [{flag}]",
+            "cbnz {failed:w}, 2b",
+            flag = in(reg) flag.as_ptr(), one = in(reg) 1, old = out(reg) old, failed = out(reg) _,
+        )
+    };
+    old != 0
 }

@@ -84,6 +84,10 @@ fn supervise(dir: &Path) -> io::Result<Summary> {
     paxosctl_sim::place(&supervisor, &surroundings.placements).map_err(context(
         "show the project and the programs at their recorded paths",
     ))?;
+    if job.plan.system.maelstrom().is_some() {
+        // Its nodes run without sandboxes, which would do this.
+        paxosctl_sim::cover_sysctls().map_err(context("cover /proc/sys"))?;
+    }
     std::env::set_current_dir(&surroundings.inputs.work_dir)
         .or_else(|_| std::env::set_current_dir("/"))?;
     fs::write(JOB_FILE, line)?;

@@ -108,9 +108,14 @@ pub(in crate::program::commands) fn refusal(plan: &Plan) -> Option<&'static str>
         .flat_map(|description| description.server_specs());
     let has_many_ids = specs.any(|spec| spec.container.ids == Some(UidMode::Many));
     let limits_memory = plan.expect.growth.limits.contains_key(&Resource::Memory);
-    paxosctl_sim::UNSUPPORTED
-        .or(has_many_ids.then_some("a simulation has one user ID, so it cannot run `ids: many`"))
+    has_many_ids.then_some("a simulation has one user ID, so it cannot run `ids: many`")
         .or(limits_memory.then_some("a simulation does not measure memory: remove `memory` from `growth`, or run without --sim"))
+}
+
+/// # Errors
+/// This kernel or processor cannot simulate.
+pub(in crate::program::commands) fn check_machine() -> Result<(), Failure> {
+    paxosctl_sim::platform::obstacle().map_or(Ok(()), |reason| Err(Failure::Cluster(reason)))
 }
 
 fn start_failure(error: io::Error) -> Failure {

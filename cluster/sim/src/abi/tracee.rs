@@ -3,13 +3,16 @@
 use std::mem::MaybeUninit;
 use std::path::{Path, PathBuf};
 
-use libc::{c_uint, user_regs_struct};
+use libc::c_uint;
 use nix::errno::Errno;
-use syscalls::Sysno;
 
-/// The length of the `syscall` instruction.
-const SYSCALL_BYTES: u64 = 2;
-pub const PAGE_SIZE: u64 = 4096;
+use crate::abi::arch::{ABI, Registers};
+use crate::abi::sysno::{self, Sysno};
+
+/// The smallest page size. All others are multiples of it.
+pub const MIN_PAGE_SIZE: u64 = 4096;
+/// The call number of a thread that is in none.
+pub const NO_CALL: i64 = -1;
 
 /// A thread's ID in the supervisor's PID namespace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,11 +47,13 @@ plain!(
     u32,
     i64,
     u64,
+    libc::epoll_event,
     libc::pollfd,
     libc::stat,
     libc::statx,
     libc::statfs,
-    libc::sembuf
+    libc::sembuf,
+    libc::utsname
 );
 impl<T: Plain, const N: usize> Plain for [T; N] {}
 
@@ -124,12 +129,8 @@ impl Tid {
         let _ = self.command(libc::PTRACE_INTERRUPT, 0);
     }
 
-    pub fn step(self) -> Stop {
-        self.step_into_handler(0)
-    }
-
-    /// Delivers a signal, and stops at the first instruction of its handler.
-    pub fn step_into_handler(self, signal: i32) -> Stop {
+    /// Executes one instruction. With a signal, delivers that and stops at the first instruction of its handler.
+    pub fn single_step(self, signal: i32) -> Stop {
         let _ = self.command(libc::PTRACE_SINGLESTEP, signal);
         self.wait()
     }
@@ -166,22 +167,28 @@ impl Tid {
             .unwrap_or_default() as i32)
     }
 
-    pub fn registers(self) -> user_regs_struct {
-        self.get(libc::PTRACE_GETREGS)
-            .expect("no process is killed from outside")
+    pub fn registers(self) -> Registers {
+        Registers::read(self).expect("no process is killed from outside")
     }
 
-    pub fn set_registers(self, registers: &user_regs_struct) {
-        self.set(libc::PTRACE_SETREGS, registers);
+    /// Reads a register set, such as `NT_PRSTATUS`. That of a 32-bit program is shorter, which gives `ENOEXEC`.
+    pub fn register_set<T: Plain>(self, kind: i32) -> nix::Result<T> {
+        let mut value: T = zeroed();
+        let mut span: Span = [&raw mut value as u64, size_of::<T>() as u64];
+        // SAFETY: the kernel writes at most the span, and any bytes are valid for a `Plain` type.
+        Errno::result(unsafe {
+            libc::ptrace(libc::PTRACE_GETREGSET, self.0, kind as usize, &raw mut span)
+        })?;
+        (span[1] == size_of::<T>() as u64)
+            .then_some(value)
+            .ok_or(Errno::ENOEXEC)
     }
 
-    /// A checksum of the general and the SSE registers.
-    pub fn state_checksum(self) -> nix::Result<u32> {
-        let general: [u8; size_of::<user_regs_struct>()] = self.get(libc::PTRACE_GETREGS)?;
-        let vectors: [u8; size_of::<libc::user_fpregs_struct>()] =
-            self.get(libc::PTRACE_GETFPREGS)?;
-        let xmm = &vectors[std::mem::offset_of!(libc::user_fpregs_struct, xmm_space)..][..256];
-        Ok(crc32c::crc32c_append(crc32c::crc32c(&general), xmm))
+    /// A failure means that the thread was killed, or that the processor lacks the registers.
+    pub fn set_register_set<T: Plain>(self, kind: i32, value: &T) {
+        let mut span: Span = [std::ptr::from_ref(value) as u64, size_of::<T>() as u64];
+        // SAFETY: the kernel reads at most the span.
+        unsafe { libc::ptrace(libc::PTRACE_SETREGSET, self.0, kind as usize, &raw mut span) };
     }
 
     /// `siginfo_t`, in 32-bit words.
@@ -208,24 +215,21 @@ impl Tid {
         result
     }
 
-    /// Overwrites eight bytes of code.
-    pub fn patch(self, address: u64, code: [u8; 8]) -> nix::Result<()> {
-        // SAFETY: the address is in the tracee.
-        Errno::result(unsafe {
-            libc::ptrace(
-                libc::PTRACE_POKETEXT,
-                self.0,
-                address,
-                u64::from_le_bytes(code),
-            )
-        })
-        .map(drop)
-    }
-
-    pub fn patch_byte(self, address: u64, byte: u8) -> nix::Result<()> {
-        let mut code: [u8; 8] = self.read(address / 8 * 8)?;
-        code[address as usize % 8] = byte;
-        self.patch(address / 8 * 8, code)
+    /// Overwrites code.
+    pub fn patch(self, address: u64, code: &[u8]) -> nix::Result<()> {
+        let start = address / 8 * 8;
+        let mut bytes = self.read_all(
+            start,
+            (address as usize % 8 + code.len()).next_multiple_of(8),
+        )?;
+        bytes[address as usize % 8..][..code.len()].copy_from_slice(code);
+        for (word, at) in bytes.as_chunks().0.iter().zip((start..).step_by(8)) {
+            // SAFETY: the address is in the tracee.
+            Errno::result(unsafe {
+                libc::ptrace(libc::PTRACE_POKETEXT, self.0, at, u64::from_le_bytes(*word))
+            })?;
+        }
+        Ok(())
     }
 
     /// Fills `values` from consecutive buffers.
@@ -280,7 +284,9 @@ impl Tid {
         let mut text = Vec::new();
         while text.len() < libc::PATH_MAX as usize {
             let at = address + text.len() as u64;
-            text.extend(self.read_all::<u8>(at, (PAGE_SIZE - at % PAGE_SIZE).min(256) as usize)?);
+            text.extend(
+                self.read_all::<u8>(at, (MIN_PAGE_SIZE - at % MIN_PAGE_SIZE).min(256) as usize)?,
+            );
             if let Some(end) = text.iter().position(|&byte| byte == 0) {
                 text.truncate(end);
                 return Ok(text);
@@ -347,7 +353,7 @@ pub fn field<'a>(text: &'a str, name: &str) -> &'a str {
 pub struct Frame {
     pub tid: Tid,
     /// The registers with which the program made the call.
-    pub registers: user_regs_struct,
+    pub registers: Registers,
     /// False once the supervisor has executed a call, which leaves the thread at that call's exit.
     is_at_entry: bool,
 }
@@ -361,12 +367,10 @@ impl Frame {
         }
     }
 
-    /// For a thread at the exit of a call, given the address of any `syscall` instruction.
+    /// For a thread at the exit of a call, given the address of any instruction that makes one.
     pub fn at_exit(tid: Tid, instruction: u64) -> Frame {
-        let registers = user_regs_struct {
-            rip: instruction + SYSCALL_BYTES,
-            ..tid.registers()
-        };
+        let mut registers = tid.registers();
+        registers.set_pc(instruction + ABI.syscall.len() as u64);
         Frame {
             tid,
             registers,
@@ -374,56 +378,51 @@ impl Frame {
         }
     }
 
+    /// `None` for a number that Linux does not have.
+    pub fn name(&self) -> Option<Sysno> {
+        sysno::name(self.registers.call())
+    }
+
     pub fn arguments(&self) -> [u64; 6] {
-        let all = &self.registers;
-        [all.rdi, all.rsi, all.rdx, all.r10, all.r8, all.r9]
+        let mut registers = self.registers;
+        std::array::from_fn(|index| *registers.argument(index))
     }
 
     /// Executes a call that does not block.
     pub fn execute(&mut self, call: Sysno, arguments: &[u64]) -> nix::Result<u64> {
         let (tid, mut changed) = (self.tid, self.registers);
-        let slots = [
-            &mut changed.rdi,
-            &mut changed.rsi,
-            &mut changed.rdx,
-            &mut changed.r10,
-            &mut changed.r8,
-            &mut changed.r9,
-        ];
-        slots
-            .into_iter()
-            .zip(arguments)
-            .for_each(|(slot, value)| *slot = *value);
-        changed.orig_rax = call as u64;
+        for (index, value) in arguments.iter().enumerate() {
+            *changed.argument(index) = *value;
+        }
+        let number = sysno::number(call).expect("this architecture has the call");
+        changed.set_call(number.into());
         if std::mem::take(&mut self.is_at_entry) {
-            tid.set_registers(&changed);
+            changed.write(tid);
         } else {
-            tid.set_registers(&rewound(changed));
+            changed.rewound().write(tid);
             // The thread passes through user mode, where it must not take a signal.
             tid.with_mask(|_| u64::MAX, || tid.run_to_boundary());
         }
         tid.run_to_boundary();
-        match tid.registers().rax as i64 {
+        match *tid.registers().result() as i64 {
             errno @ -4095..0 => Err(Errno::from_raw(-errno as i32)),
             result => Ok(result as u64),
         }
     }
 
-    /// Makes the call return `result` when the thread resumes.
+    /// Makes the call return `result` when the thread resumes. If that is a restart code, the last executed call must have had
+    /// the original first argument.
     pub fn finish(mut self, result: i64) {
-        self.registers.rax = result as u64;
+        *self.registers.result() = result as u64;
         if self.is_at_entry {
-            self.registers.orig_rax = u64::MAX;
+            self.registers.set_call(NO_CALL);
         }
-        self.tid.set_registers(&self.registers);
+        self.registers.write(self.tid);
     }
 
     /// Cancels the call, and leaves the thread just before its instruction.
     pub fn rewind(self) {
-        self.tid.set_registers(&user_regs_struct {
-            orig_rax: u64::MAX,
-            ..rewound(self.registers)
-        });
+        self.registers.rewound().write(self.tid);
     }
 
     /// Lets the kernel execute the program's own call.
@@ -432,14 +431,5 @@ impl Frame {
             let result = self.execute(call, &[]);
             self.finish(result.map_or_else(|errno| -(errno as i64), |value| value as i64));
         }
-    }
-}
-
-/// The registers with which a thread that is leaving a call makes it again.
-pub fn rewound(registers: user_regs_struct) -> user_regs_struct {
-    user_regs_struct {
-        rip: registers.rip - SYSCALL_BYTES,
-        rax: registers.orig_rax,
-        ..registers
     }
 }

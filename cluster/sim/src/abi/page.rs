@@ -2,8 +2,10 @@
 
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64};
 
-/// The address of [`Page`] in every program: below any executable, and above the usual `vm.mmap_min_addr`.
-pub const ADDRESS: u64 = 0x9_0000;
+/// The address of [`Page`] in every program.
+pub const ADDRESS: u64 = crate::abi::arch::ABI.page_address;
+/// The size of its mapping, which is a multiple of every page size.
+pub const MAPPING_BYTES: u64 = 64 << 10;
 
 /// The value of `AT_FLAGS` by which the harness recognizes a simulation.
 pub const MARK: u64 = 0x5349_4d00;
