@@ -48,13 +48,17 @@ impl Plan {
 
     /// Whether servers get their own clocks, because the plan requests them or its faults need them.
     pub fn needs_clocks(&self) -> bool {
+        self.cluster.clocks.is_some() || self.has_clock_faults()
+    }
+
+    pub fn has_clock_faults(&self) -> bool {
         let is_clock_fault = |effect| {
             matches!(
                 effect,
                 FaultEffect::Machine(ServerFault::Host(HostFault::Clock { .. }))
             )
         };
-        self.cluster.clocks.is_some() || self.effects().any(is_clock_fault)
+        self.effects().any(is_clock_fault)
     }
 
     /// The operator actions whose `server_args` the servers get.

@@ -77,6 +77,10 @@ pub(super) enum SetupStep {
     Interpreter,
     /// Setting up the host's virtual clock.
     Clock,
+    /// Using `ptrace`, which clock skew needs.
+    Trace,
+    /// Finding the tracer's code for this architecture.
+    Processor,
     /// Communicating with the sandbox.
     Channel,
 }
@@ -111,6 +115,17 @@ impl SetupFailure {
             SetupStep::ProgramOfImage => {
                 HostError::Other(format!("{NO_PROGRAM_IN_IMAGE} `{}`", sanitize(&self.about)))
             }
+            SetupStep::Trace => {
+                let (cause, remedy) = paxosctl_sim::platform::ptrace_refusal();
+                with_help(&format!("clock skew needs ptrace, but {cause}"), remedy)
+            }
+            SetupStep::Processor => with_help(
+                &format!(
+                    "clock skew and breakable disks need an x86-64 or aarch64 processor, and this one is {}",
+                    self.about
+                ),
+                "use another machine, or other faults",
+            ),
             SetupStep::Namespaces if errno == Errno::ENOSPC => {
                 let name = &machine.exhausted;
                 with_help(
@@ -192,6 +207,8 @@ impl std::fmt::Display for SetupFailure {
             SetupStep::Directory => "start a program in",
             SetupStep::Interpreter => "find the interpreter of",
             SetupStep::Clock => "set up clock skew:",
+            SetupStep::Trace => "trace programs",
+            SetupStep::Processor => "intercept system calls on",
             SetupStep::Channel => "communicate with the sandbox",
         };
         f.write_str(doing)?;

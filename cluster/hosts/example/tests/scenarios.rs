@@ -306,7 +306,6 @@ fn a_power_loss_discards_unsynced_writes_and_closes_no_connection() -> Result {
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn a_host_can_have_its_own_clock() -> Result {
     let mut cluster = Cluster::builder("a").clocks().start()?;
     let now = |cluster: &Cluster| -> Result<i64> {

@@ -66,7 +66,7 @@ impl ClusterBuilder {
         self
     }
 
-    /// Gives each host its own wall clock, for [`Host::set_clock`](crate::Host::set_clock). Needs x86-64.
+    /// Gives each host its own wall clock, for [`Host::set_clock`](crate::Host::set_clock). Needs `ptrace`.
     pub fn clocks(mut self) -> Self {
         self.has_clocks = true;
         self

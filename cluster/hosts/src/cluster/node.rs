@@ -19,6 +19,7 @@ use super::{ClusterError, Result};
 use crate::net::network::Network;
 use crate::sandbox::host::{Host, Program};
 use crate::spec::HostSpec;
+use crate::tracer::ClockSetting;
 
 /// Polling interval while waiting for a port or an exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -127,8 +128,13 @@ impl State {
 
 impl Node {
     pub fn start(network: &Network, spec: HostSpec, log_path: PathBuf) -> Result<Node> {
+        let mut host = Host::start(network, &spec)?;
+        if spec.has_clock {
+            // A machine that cannot skew clocks says so now, rather than at the first fault.
+            host.set_clock(ClockSetting::RIGHT)?;
+        }
         let state = State {
-            host: Some(Host::start(network, &spec)?),
+            host: Some(host),
             services: Vec::new(),
             exits: BTreeMap::new(),
         };

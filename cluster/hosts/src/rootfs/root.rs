@@ -23,7 +23,7 @@ use crate::disk::set_extra;
 use crate::error::{SetupFailure, SetupStep};
 use crate::sandbox::mounts::{bind, mount_tmpfs};
 use crate::sandbox::uid_map::{image_id_map, to_host_id};
-use crate::tracer::fake_success;
+use crate::tracer::{ABI, fake_success};
 
 /// Paths in the host of the image's root, its user namespace and, with subordinate IDs, its initial user.
 pub const ROOTFS: &str = "/run/.image/files";
@@ -43,15 +43,7 @@ pub const COPY: &str = "copy";
 const UMASK: Mode = Mode::from_bits_truncate(0o022);
 
 /// System calls that entry points make as any user, but that cannot succeed with a single mapped ID.
-const FAKED_SYSCALLS: &[i64] = &[
-    #[cfg(target_arch = "x86_64")]
-    libc::SYS_chown,
-    #[cfg(target_arch = "x86_64")]
-    libc::SYS_lchown,
-    libc::SYS_fchown,
-    libc::SYS_fchownat,
-    libc::SYS_setgroups,
-];
+const FAKED_SYSCALLS: &[i64] = &[libc::SYS_fchown, libc::SYS_fchownat, libc::SYS_setgroups];
 
 /// System calls with which a server that starts as root drops its privileges.
 const SETUID_SYSCALLS: &[i64] = &[
@@ -356,7 +348,9 @@ pub fn enter(dir: &Path, role: &ImageRole) -> io::Result<()> {
         (Some(_), ImageRole::AsUser(user)) | (Some(user), _) => user,
         (None, _) => {
             let setuid = if fakes_setuid { SETUID_SYSCALLS } else { &[] };
-            return Ok(fake_success(&[FAKED_SYSCALLS, setuid].concat())?);
+            return Ok(fake_success(
+                &[FAKED_SYSCALLS, ABI.path_chowns, setuid].concat(),
+            )?);
         }
     };
     let groups = user.groups.iter().copied().map(Gid::from_raw);

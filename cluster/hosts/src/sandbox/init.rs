@@ -88,6 +88,9 @@ impl Init<'_> {
         let name = image.and_then(|image| image.hostname.as_ref());
         let name = name.unwrap_or(&setup.name);
         sethostname(name).map_err(|errno| SetupFailure::new(SetupStep::Network, name, errno))?;
+        if setup.has_disk {
+            tracer::check_processor()?;
+        }
         let covered = filesystem::make(setup, |fuse| {
             let sent = hand_over(channel, fuse);
             sent.map_err(|error| SetupFailure::io(SetupStep::Channel, "", &error))

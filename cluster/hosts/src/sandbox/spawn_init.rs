@@ -12,7 +12,7 @@ use nix::libc;
 use nix::sched::CloneFlags;
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::{SigHandler, Signal, signal};
-use nix::unistd::{dup2_stdin, geteuid};
+use nix::unistd::{Pid, dup2_stdin, geteuid};
 
 use super::channel::Channel;
 use super::init;
@@ -57,12 +57,12 @@ pub(crate) fn spawn_init(has_clock: Option<bool>, has_many_ids: bool) -> i32 {
             let _ = channel.send(&Reply::Trouble(failure), &[]);
             FAILURE
         }
-        _ => {
+        init => {
             if let Some(tracer_process) = tracer_process {
                 let _ = set_pdeathsig(Signal::SIGKILL);
                 // Close our copy of the channel, so that the owner sees EOF when init exits.
                 drop((channel, tracer_handle));
-                tracer_process.run();
+                tracer_process.run(Pid::from_raw(init as i32));
             }
             0
         }

@@ -6,7 +6,7 @@
 
 use nix::libc::{self, c_int, clockid_t};
 
-use super::processor::Registers;
+use super::arch::Registers;
 use super::procfs::{Proc, field};
 use super::ptrace::Thread;
 use super::seccomp::{SYS_FUTEX_WAIT, Syscall, WALL_CLOCKS};
@@ -93,7 +93,10 @@ pub fn redirect(
 pub fn apply(thread: Thread, mut registers: Registers, redirects: &[Redirect]) -> Vec<u64> {
     /// The size of an `itimerspec`.
     const SLOT: u64 = 32;
-    let scratch = registers.scratch(SLOT * redirects.len() as u64);
+    /// The bytes below the stack pointer that a function may use without moving it.
+    const RED_ZONE: u64 = 128;
+    let below = RED_ZONE + SLOT * redirects.len() as u64;
+    let scratch = registers.stack_pointer().wrapping_sub(below) / 16 * 16;
     let mut copies = Vec::new();
     for (slot, redirect) in (0..).zip(redirects) {
         let copy = scratch.wrapping_add(slot * SLOT);

@@ -12,14 +12,15 @@ use nix::sys::signal::{SigHandler, SigSet, Signal, signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::stat::stat;
 
+use super::arch::ABI;
 use super::coverage::Gap;
-use super::processor::{self, TIME_CALLS, VdsoPatch};
 use super::procfs::{Proc, program_name};
 use super::ptrace::{Stop, Thread, next_stop};
 use super::seccomp::Syscall;
 use super::time_page::{NANOS, SkewedClock, TimePage};
 use super::timerfds::TimerFds;
 use super::tracees::{ERESTARTNOINTR, Tracees};
+use super::vdso::VdsoPatch;
 use super::{TracerConfig, deadlines, uring};
 use crate::disk::poll_global_sync;
 use crate::time_slice::request_short_slice;
@@ -144,13 +145,14 @@ impl Tracer {
     fn handle_stops(&mut self) {
         while let Some((thread, stop)) = next_stop() {
             if stop == Stop::Exec {
-                self.tracees.stopped(thread.event_thread(), Stop::Exited);
+                self.tracees
+                    .stopped(&self.proc, thread.event_thread(), Stop::Exited);
                 self.unguarded.remove(&thread);
                 self.inject(thread);
             } else if stop == Stop::Clone {
                 self.tracees.adopt(&self.proc, thread.event_thread());
             }
-            self.tracees.stopped(thread, stop);
+            self.tracees.stopped(&self.proc, thread, stop);
         }
         for (notification, target) in std::mem::take(&mut self.debuggers) {
             match self.tracees.contains(target) {
@@ -237,7 +239,7 @@ impl Tracer {
                 return self.adjtimex(notification, clock);
             }
             (number, Some(clock))
-                if number == libc::SYS_clock_gettime || TIME_CALLS.contains(&number) =>
+                if number == libc::SYS_clock_gettime || ABI.time_calls.contains(&number) =>
             {
                 return self.emulate_time_call(notification, clock);
             }
@@ -329,15 +331,25 @@ impl Tracer {
 
     fn emulate_time_call(&self, notification: Notification, clock: SkewedClock) -> Answer {
         let [first, second, ..] = notification.call.args;
-        let split = |now: i64| (now / NANOS, now % NANOS);
-        let (address, bytes, value) = match notification.call.number {
-            libc::SYS_clock_gettime => {
-                let (seconds, nanos) = split(clock.now(first as c_int));
-                let bytes = [seconds.to_ne_bytes(), nanos.to_ne_bytes()].concat();
-                (second, bytes, 0)
-            }
-            call => processor::encode_time(call, first, split(clock.now(libc::CLOCK_REALTIME))),
+        let is_clock_gettime = notification.call.number == libc::SYS_clock_gettime;
+        let now = clock.now(if is_clock_gettime {
+            first as c_int
+        } else {
+            libc::CLOCK_REALTIME
+        });
+        let (seconds, nanos) = (now / NANOS, now % NANOS);
+        let (address, fields, value): (_, &[i64], _) = match notification.call.number {
+            libc::SYS_clock_gettime => (second, &[seconds, nanos], 0),
+            libc::SYS_gettimeofday => (first, &[seconds, nanos / 1000], 0),
+            _ => (first, &[seconds], seconds),
         };
+        // Only `clock_gettime` refuses a null pointer.
+        let fields = if address == 0 && !is_clock_gettime {
+            &[]
+        } else {
+            fields
+        };
+        let bytes = Vec::from_iter(fields.iter().flat_map(|field| field.to_ne_bytes()));
         self.return_with(notification, address, &bytes, value)
     }
 
@@ -415,7 +427,7 @@ impl Tracer {
             return;
         };
         let vdso = self.proc.vdso(thread);
-        match vdso.and_then(|vdso| processor::inject(thread, vdso, &clock.vdso, clock.page.id)) {
+        match vdso.and_then(|vdso| clock.vdso.inject(thread, vdso, clock.page.id)) {
             Ok(()) | Err(Errno::ESRCH) => {}
             Err(Errno::ENOEXEC) => self.record(thread, Gap::Bits32),
             Err(_) => self.record(thread, Gap::Untraceable),

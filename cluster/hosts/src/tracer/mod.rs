@@ -11,6 +11,7 @@
 //!
 //! Only the wall clock is skewed, as after `date -s`; the monotonic clocks stay true.
 
+mod arch;
 mod coverage;
 mod deadlines;
 mod handlers;
@@ -20,11 +21,8 @@ mod seccomp;
 mod time_page;
 mod timerfds;
 mod tracees;
-#[cfg(not(target_arch = "x86_64"))]
-mod unsupported_arch;
 mod uring;
-#[cfg(target_arch = "x86_64")]
-mod x86_64;
+mod vdso;
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -32,23 +30,21 @@ use std::os::fd::AsFd;
 
 use nix::errno::Errno;
 use nix::libc;
-use nix::unistd::{ForkResult, dup2_stderr, dup2_stdin, dup2_stdout, fork, setsid};
+use nix::unistd::{ForkResult, Pid, dup2_stderr, dup2_stdin, dup2_stdout, fork, getppid, setsid};
 use paxosctl_sim::guest;
 use paxosctl_tables::host::ClockRate;
 
 use super::error::{SetupFailure, SetupStep};
 use crate::disk::Disk;
 use crate::sandbox::channel::Channel;
+pub(crate) use arch::ABI;
 pub use coverage::ClockCoverage;
 use handlers::Tracer;
-use processor::VdsoPatch;
 use procfs::Proc;
+use ptrace::Thread;
 pub(super) use seccomp::fake_success;
 use time_page::TimePage;
-#[cfg(not(target_arch = "x86_64"))]
-use unsupported_arch as processor;
-#[cfg(target_arch = "x86_64")]
-use x86_64 as processor;
+use vdso::VdsoPatch;
 
 /// Offset and rate of a host's wall clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -146,6 +142,7 @@ fn make_pair(
     page: Option<Result<TimePage, SetupFailure>>,
 ) -> Result<(TracerHandle, TracerProcess), SetupFailure> {
     let clock: Option<Result<(TimePage, VdsoPatch), SetupFailure>> = page.map(|page| {
+        check_processor()?;
         let vdso = VdsoPatch::own().map_err(clock_failure("patch the vDSO"))?;
         Ok((page?, vdso))
     });
@@ -168,13 +165,23 @@ fn make_pair(
     Ok((handle, process))
 }
 
+/// # Errors
+/// The tracer does not support this processor. A breakable disk would then miss `sync`, and lose durable data.
+pub(crate) fn check_processor() -> Result<(), SetupFailure> {
+    let unsupported =
+        || SetupFailure::new(SetupStep::Processor, std::env::consts::ARCH, Errno::ENOSYS);
+    ABI.audit_arch.map(drop).ok_or_else(unsupported)
+}
+
 fn clock_failure(doing: &'static str) -> impl Fn(Errno) -> SetupFailure {
     move |errno| SetupFailure::new(SetupStep::Clock, doing, errno)
 }
 
 impl TracerProcess {
-    /// Runs the tracer until the host's last process exits.
-    pub fn run(self) {
+    /// Runs the tracer until the last descendant of `first` exits. That process is a fork of this one, and holds the handle.
+    pub fn run(self, first: Pid) {
+        let may_trace = Thread(first.as_raw()).may_be_traced();
+        let _ = self.channel.send(&may_trace, &[]);
         // An error means that the host's setup failed.
         if let Ok(received) = self.channel.receive::<TracerConfig>()
             && let Some(listener) = received.files.into_iter().next()
@@ -206,7 +213,7 @@ impl TracerHandle {
                     let _ = (dup2_stdin(&null), dup2_stdout(&null), dup2_stderr(&null));
                 }
                 drop(handle);
-                process.run();
+                process.run(getppid());
                 // SAFETY: no output is buffered.
                 unsafe { libc::_exit(0) }
             }
@@ -217,6 +224,10 @@ impl TracerHandle {
     /// host's directory, if it is on our FUSE disk. If the machine does not allow the filter, the kernel handles all
     /// calls as usual.
     pub fn install(&mut self, disk: Option<OsString>) {
+        let may_trace = self.channel.receive::<bool>();
+        if may_trace.is_ok_and(|answer| !answer.message) && matches!(self.page, Some(Ok(_))) {
+            self.page = Some(Err(SetupFailure::new(SetupStep::Trace, "", Errno::EPERM)));
+        }
         if let Err(failure) = self.try_install(disk)
             && self.page.is_some()
         {

@@ -42,7 +42,7 @@ impl Proc {
         Ok(bytes)
     }
 
-    fn text(&self, path: &str) -> nix::Result<String> {
+    pub fn text(&self, path: &str) -> nix::Result<String> {
         Ok(String::from_utf8_lossy(&self.bytes(path)?).into_owned())
     }
 

@@ -69,7 +69,6 @@ impl Thread {
     ///
     /// # Errors
     /// The process exited.
-    #[cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
     pub fn run_to_syscall(self) -> nix::Result<()> {
         let mut signal = 0;
         loop {
@@ -81,6 +80,42 @@ impl Thread {
                 Some(_) => 0,
             };
         }
+    }
+
+    /// Whether the machine lets us trace this thread, which must belong to a fork of this process. It is not disturbed.
+    pub fn may_be_traced(self) -> bool {
+        static PROBE: u8 = 0;
+        // Security modules treat a read of memory like an attachment. A seccomp filter would refuse the request first.
+        let read = self.read((&raw const PROBE).addr() as u64, &mut [0]);
+        read != Err(Errno::EPERM) && self.request(libc::PTRACE_CONT, 0, 0) == Err(Errno::ESRCH)
+    }
+
+    /// Reads a register set, such as `NT_PRSTATUS`, of a stopped thread. That of a 32-bit program is shorter, which gives `ENOEXEC`.
+    ///
+    /// # Safety
+    /// Any bytes must be a valid `T`.
+    pub unsafe fn register_set<T>(self, kind: c_int) -> nix::Result<T> {
+        // SAFETY: the caller's promise.
+        let mut value: T = unsafe { std::mem::zeroed() };
+        let mut span = [(&raw mut value).expose_provenance(), size_of::<T>()];
+        self.request(
+            libc::PTRACE_GETREGSET,
+            kind as usize,
+            (&raw mut span).expose_provenance(),
+        )?;
+        (span[1] == size_of::<T>())
+            .then_some(value)
+            .ok_or(Errno::ENOEXEC)
+    }
+
+    /// Writes a register set, such as `NT_PRSTATUS`, of a stopped thread.
+    pub fn set_register_set<T>(self, kind: c_int, value: &T) -> nix::Result<()> {
+        let mut span = [ptr::from_ref(value).expose_provenance(), size_of::<T>()];
+        self.request(
+            libc::PTRACE_SETREGSET,
+            kind as usize,
+            (&raw mut span).expose_provenance(),
+        )
     }
 
     /// Writes eight bytes to a stopped thread, even to read-only memory.

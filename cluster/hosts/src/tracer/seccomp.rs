@@ -5,7 +5,7 @@ use std::os::fd::{FromRawFd, OwnedFd};
 use nix::errno::Errno;
 use nix::libc::{self, c_long, c_ulong, sock_filter, sock_fprog};
 
-use super::processor::{AUDIT_ARCH, TIME_CALLS};
+use super::arch::ABI;
 
 /// A system call with its arguments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +36,17 @@ impl Syscall {
             | libc::SYS_setsockopt
             | libc::SYS_io_uring_setup
             | libc::SYS_io_uring_enter => true,
-            number => TIME_CALLS.contains(&number),
+            number => ABI.time_calls.contains(&number),
+        }
+    }
+
+    /// Whether Linux never restarts this call (see signal(7)), and it has no timeout that a restart would prolong.
+    pub fn waits_forever(&self) -> bool {
+        match self.number {
+            libc::SYS_semop => true,
+            libc::SYS_rt_sigtimedwait => self.args[2] == 0,
+            libc::SYS_epoll_pwait2 | libc::SYS_semtimedop => self.args[3] == 0,
+            number => ABI.epoll_waits.contains(&number) && (self.args[3] as libc::c_int) < 0,
         }
     }
 }
@@ -89,7 +99,7 @@ pub fn install(clock: bool, syncs: bool) -> nix::Result<(OwnedFd, bool)> {
         reported.extend([libc::SYS_sync, libc::SYS_syncfs].map(|call| (call, Vec::new())));
     }
     reported.extend(signal_syscalls());
-    let mut filter = filter(AUDIT_ARCH, reported, NOTIFY);
+    let mut filter = filter(reported, NOTIFY);
     let mut listen = |flags| {
         let listener = install_with(flags | libc::SECCOMP_FILTER_FLAG_NEW_LISTENER, &mut filter)?;
         // SAFETY: the descriptor was just opened and has no other owner.
@@ -109,17 +119,7 @@ pub fn fake_success(calls: &[i64]) -> nix::Result<()> {
     let calls = calls.iter().map(|call| (*call, Vec::new())).collect();
     // Otherwise the kernel would slow the program down with speculative execution mitigations.
     let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
-    // This filter also works on an architecture that the tracer does not support.
-    let arch = if cfg!(target_arch = "aarch64") {
-        0xc000_00b7
-    } else {
-        AUDIT_ARCH
-    };
-    install_with(
-        flags,
-        &mut filter(arch, calls, ret(libc::SECCOMP_RET_ERRNO)),
-    )
-    .map(drop)
+    install_with(flags, &mut filter(calls, ret(libc::SECCOMP_RET_ERRNO))).map(drop)
 }
 
 fn install_with(flags: c_ulong, filter: &mut [sock_filter]) -> nix::Result<libc::c_long> {
@@ -203,12 +203,13 @@ fn clock_syscalls() -> Vec<SyscallMatch> {
             vec![one_of(0, [libc::CLOCK_REALTIME])],
         ),
     ];
-    reported.extend(TIME_CALLS.map(|call| (call, Vec::new())));
+    reported.extend(ABI.time_calls.iter().map(|call| (*call, Vec::new())));
     reported
 }
 
 /// Builds a BPF program that returns `verdict` for these calls and allows all others.
-fn filter(arch: u32, reported: Vec<SyscallMatch>, verdict: sock_filter) -> Vec<sock_filter> {
+fn filter(reported: Vec<SyscallMatch>, verdict: sock_filter) -> Vec<sock_filter> {
+    let arch = ABI.audit_arch.unwrap_or(0);
     let mut filter = vec![load(ARCH_OFFSET), jump(BPF_EQUAL, arch, 1, 0), ALLOW];
     filter.push(load(NR_OFFSET));
     for (call, conditions) in reported {

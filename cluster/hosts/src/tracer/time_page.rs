@@ -9,12 +9,14 @@ use nix::libc::{self, c_int, clockid_t, timespec};
 use paxosctl_tables::host::ClockRate;
 
 use super::ClockSetting;
+use super::arch::code;
 use super::coverage::GapLog;
-use super::processor::{CODE_AT, code};
 
 /// Shared memory key. It can be fixed because each host has its own IPC namespace.
 pub const SHM_KEY: libc::key_t = 0x7078_6374;
 const PAGE_BYTES: usize = 4096;
+/// The offset of the code, behind the data.
+pub const CODE_AT: usize = 64;
 /// The offset of the [`GapLog`], behind the code.
 const GAPS_AT: usize = 1024;
 /// Nanoseconds per second.
@@ -22,7 +24,7 @@ pub const NANOS: i64 = 1_000_000_000;
 /// Rate 1.0 in the 32.32 fixed-point format of [`ClockData::rate`].
 const TRUE_RATE: i64 = 1 << 32;
 
-/// The start of the page. The code that reads it follows: see [`super::processor`].
+/// The start of the page. The code that reads it follows: see [`super::arch`].
 #[repr(C)]
 struct ClockData {
     /// Seqlock counter: odd during an update.

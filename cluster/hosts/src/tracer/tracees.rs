@@ -17,19 +17,18 @@
 use std::collections::BTreeMap;
 use std::mem;
 
-use nix::libc::{self, c_int};
+use nix::libc;
 
+use super::arch::{Registers, Restart};
 use super::deadlines::{self, Redirect};
-use super::processor::{EPOLL_WAITS, Registers};
 use super::procfs::Proc;
 use super::ptrace::{Stop, Thread};
 use super::seccomp::Syscall;
 use super::time_page::SkewedClock;
 
-/// Kernel-internal results of an aborted call: it restarts if the handler has `SA_RESTART`, always, or if no handler runs.
-const ERESTARTSYS: i64 = 512;
+/// Kernel-internal results of an aborted call: it restarts always, or if no handler runs.
 pub const ERESTARTNOINTR: i64 = 513;
-const ERESTARTNOHAND: i64 = 514;
+pub const ERESTARTNOHAND: i64 = 514;
 /// As [`ERESTARTNOHAND`], but the call resumes with the deadline that the kernel has copied.
 const ERESTART_RESTARTBLOCK: i64 = 516;
 
@@ -42,7 +41,7 @@ struct Tracee {
     phase: Phase,
 }
 
-/// Progress of the redirection of a system call's deadlines.
+/// Progress of the redirection of a system call's deadlines, or of its restart.
 #[derive(Default)]
 enum Phase {
     #[default]
@@ -51,6 +50,8 @@ enum Phase {
     Restarting(Syscall, Vec<Redirect>),
     /// The call runs with copies of its deadlines at these addresses.
     Redirected(Vec<Redirect>, Vec<u64>),
+    /// A signal has aborted the call, which is being restarted.
+    Aborted(Restart),
 }
 
 impl Tracees {
@@ -139,27 +140,38 @@ impl Tracees {
     }
 
     /// Handles a stop, and resumes the thread or detaches from it.
-    pub fn stopped(&mut self, thread: Thread, stop: Stop) {
+    pub fn stopped(&mut self, proc: &Proc, thread: Thread, stop: Stop) {
         // An unknown thread was created by a guarded one.
         let mut tracee = self.0.remove(&thread).unwrap_or(Tracee {
             is_guarded: true,
             phase: Phase::Idle,
         });
-        let mut signal = 0;
-        match stop {
-            Stop::Exited => return,
+        let signal = if let Stop::Signal(signal) = stop {
+            signal
+        } else {
+            0
+        };
+        let restart = || Restart::begin(proc, thread, signal).map_or(Phase::Idle, Phase::Aborted);
+        tracee.phase = match (stop, tracee.phase) {
+            (Stop::Exited, _) => return,
             // `execve` resets the signal handlers.
-            Stop::Exec => tracee = Tracee::default(),
-            Stop::Clone => {}
-            Stop::Syscall => tracee.phase = at_syscall(thread, tracee.phase),
-            Stop::Interrupt => restart_aborted_call(thread),
-            // In both cases, a call that is restarting notifies the tracer again later.
-            Stop::Group => tracee.phase = Phase::Idle,
-            Stop::Signal(delivered) => {
-                restart_aborted_call(thread);
-                (signal, tracee.phase) = (delivered, Phase::Idle);
+            (Stop::Exec, _) => {
+                tracee.is_guarded = false;
+                Phase::Idle
             }
-        }
+            (_, Phase::Aborted(restart)) => restart
+                .advance(thread, stop)
+                .map_or(Phase::Idle, Phase::Aborted),
+            (Stop::Clone, phase) => phase,
+            (Stop::Syscall, phase) => at_syscall(thread, phase),
+            (Stop::Interrupt, phase) => {
+                restart();
+                phase
+            }
+            // In both cases, a call that is restarting notifies the tracer again later.
+            (Stop::Group, _) => Phase::Idle,
+            (Stop::Signal(_), _) => restart(),
+        };
         let how = match (&tracee.phase, tracee.is_guarded) {
             (Phase::Idle, false) => return thread.resume(libc::PTRACE_DETACH, signal),
             (Phase::Idle, true) if stop == Stop::Group => libc::PTRACE_LISTEN,
@@ -178,39 +190,12 @@ fn at_syscall(thread: Thread, phase: Phase) -> Phase {
             Phase::Redirected(redirects, copies)
         }
         (Phase::Redirected(redirects, copies), Ok(mut registers)) => {
-            if registers.error() == ERESTART_RESTARTBLOCK {
-                registers.set_error(ERESTARTNOHAND);
+            if *registers.result() as i64 == -ERESTART_RESTARTBLOCK {
+                *registers.result() = -ERESTARTNOHAND as u64;
             }
             deadlines::revert(thread, registers, &redirects, &copies);
             Phase::Idle
         }
         _ => Phase::Idle,
-    }
-}
-
-/// Lets a call restart that was aborted only because it is intercepted, or because its thread is traced.
-fn restart_aborted_call(thread: Thread) {
-    let Ok(mut registers) = Registers::of(thread) else {
-        return;
-    };
-    let (call, error) = (registers.syscall(), registers.error());
-    if error == ERESTARTSYS && call.is_uninterruptible() {
-        registers.set_error(ERESTARTNOINTR);
-    } else if error == i64::from(libc::EINTR) && waits_forever(&call) {
-        registers.set_error(ERESTARTNOHAND);
-    } else {
-        return;
-    }
-    // This fails only if the thread was killed.
-    let _ = registers.store(thread);
-}
-
-/// Whether a call is one that Linux never restarts (see signal(7)), and has no timeout that a restart would prolong.
-fn waits_forever(call: &Syscall) -> bool {
-    match call.number {
-        libc::SYS_semop => true,
-        libc::SYS_rt_sigtimedwait => call.args[2] == 0,
-        libc::SYS_epoll_pwait2 | libc::SYS_semtimedop => call.args[3] == 0,
-        number => EPOLL_WAITS.contains(&number) && (call.args[3] as c_int) < 0,
     }
 }

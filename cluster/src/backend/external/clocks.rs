@@ -17,6 +17,8 @@ use crate::program::clock::monotonic;
 pub struct ServerClock {
     clock: Clock,
     monotonic: Option<MonotonicClock>,
+    /// Whether each new host must prove that its clock can be set, so that a run fails before its faults do.
+    is_required: bool,
     /// The plan's initial clock rule, if any.
     initial: Vec<HostFaultRule>,
     /// The active clock rules from faults.
@@ -48,6 +50,7 @@ impl ServerClock {
         ServerClock {
             clock,
             monotonic: MonotonicClock::new(server, map),
+            is_required: map.has_clock_faults && !paxosctl_sim::guest::is_simulated(),
             initial,
             rules: Vec::new(),
         }
@@ -68,7 +71,7 @@ impl ServerClock {
             .iter()
             .for_each(|clock| clock.apply(&self.rules));
         match self.setting() {
-            ClockSetting::RIGHT => Ok(()),
+            ClockSetting::RIGHT if !self.is_required => Ok(()),
             setting => host.set_clock(setting).map(drop),
         }
     }

@@ -118,6 +118,7 @@ pub struct NodeMap {
     pub release: Release,
     /// Initial clock offsets by server, in microseconds. `None` if all servers use the machine's clock.
     pub clocks: Option<BTreeMap<String, i64>>,
+    pub has_clock_faults: bool,
     pub(super) monotonic_faults: Vec<String>,
     /// (server, text) pairs for the output that faults wait for.
     pub awaited: Vec<(String, String)>,
@@ -203,6 +204,7 @@ impl NodeMap {
             rolls_back: plan.has_roll_back()
                 || (plan.rolls_back() && !is_trial())
                 || paxosctl_sim::guest::is_simulated(),
+            has_clock_faults: plan.has_clock_faults(),
             clocks: plan.needs_clocks().then(|| {
                 let skews = plan.cluster.clocks.iter().flatten();
                 skews

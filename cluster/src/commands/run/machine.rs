@@ -1,6 +1,6 @@
 //! Tests the kernel's features.
 
-use paxosctl_hosts::{Disk, Host, HostError, HostSpec, Network};
+use paxosctl_hosts::{ClockSetting, Disk, Host, HostError, HostSpec, Network};
 
 use crate::program::process::nth_address;
 
@@ -15,7 +15,13 @@ pub(in crate::program::commands) fn problem(has_disk: bool, has_clock: bool) -> 
         .transpose()
         .ok()?;
     spec.has_clock = has_clock;
-    let started = Network::start(0).and_then(|network| Host::start(&network, &spec).map(drop));
+    let started = Network::start(0).and_then(|network| {
+        let mut host = Host::start(&network, &spec)?;
+        if has_clock {
+            host.set_clock(ClockSetting::RIGHT)?;
+        }
+        Ok(())
+    });
     started
         .err()
         .filter(|error| matches!(error, HostError::Machine { .. }))
