@@ -85,7 +85,7 @@ pub(super) fn check(context: &Context, stranded: &[Stranded]) -> CheckResult {
     stranded_clients::check(context, stranded, &mut findings);
     let members = Vec::from_iter(members(context));
     let mut down = 0;
-    for server in members.iter().filter(|it| is_down(context, it)) {
+    for server in members.iter().filter(|server| is_down(context, server)) {
         down += 1;
         let message = format!("{server} was not running after healing");
         findings.violate_by(server, history.end_us, message);
@@ -104,7 +104,11 @@ pub(super) fn check(context: &Context, stranded: &[Stranded]) -> CheckResult {
 /// The servers that belong to the cluster at the end of the run.
 fn members<'a>(context: &'a Context) -> impl Iterator<Item = &'a String> {
     let servers = context.history.header.servers.iter();
-    servers.filter(|it| !context.connectivity.is_absent(it, context.history.end_us))
+    servers.filter(|server| {
+        !context
+            .connectivity
+            .is_absent(server, context.history.end_us)
+    })
 }
 
 /// Whether `server` is not running at the end of the run, without an exit that `nodes-alive` reports.
@@ -120,7 +124,7 @@ pub(super) fn doubt(context: &Context) -> Option<Doubt> {
     let text = format!(
         "the system may have had no quorum: the command that adds {server} failed, so that server was never started"
     );
-    (!members(context).any(|it| is_down(context, it)))
+    (!members(context).any(|server| is_down(context, server)))
         .then(|| Doubt::withdrawing(ReasonCode::FaultIneffective, "settled", text))
 }
 

@@ -69,7 +69,7 @@ impl Part {
         self.offset..self.offset.saturating_add(self.length)
     }
 
-    /// The address of a file offset, if it lies in this part and that is code.
+    /// The virtual address of a file offset, if this part is executable and contains the offset.
     fn code_address(&self, offset: u64) -> Option<u64> {
         (self.is_code && self.offsets().contains(&offset))
             .then(|| self.address.wrapping_add(offset - self.offset))

@@ -311,7 +311,7 @@ fn process_stat(real: &str, state: &str, process: Option<&Process>) -> String {
             18 => "20".into(),
             22 => ((UPTIME + started) / TICK).to_string(),
             23 => (RESIDENT_KB << 10).to_string(),
-            24 => (resident_pages()).to_string(),
+            24 => resident_pages().to_string(),
             28 => process
                 .map_or(0, |process| process.start.stack_pointer())
                 .to_string(),

@@ -102,7 +102,10 @@ fn a_violation_that_a_missing_quorum_may_explain_stays_visible() {
         ..Store::default()
     };
     let result = run_growth(&mut store, "{at: 1s, do: {add: s2}}");
-    let settled = result.checks.iter().find(|it| it.property == "settled");
-    let withdrawn = settled.and_then(|it| it.withdrawn.as_ref());
-    assert_eq!(withdrawn.map(|it| it.violations.len()), Some(1));
+    let settled = result
+        .checks
+        .iter()
+        .find(|check| check.property == "settled");
+    let withdrawn = settled.and_then(|check| check.withdrawn.as_ref());
+    assert_eq!(withdrawn.map(|verdict| verdict.violations.len()), Some(1));
 }

@@ -236,9 +236,10 @@ impl Restart {
     pub fn advance(self, thread: Thread, stop: Stop) -> Option<Restart> {
         match (self, stop) {
             (Restart::Masked(mask), _) => {
-                swap_mask(thread, mask)
-                    .ok()
-                    .filter(|_| stop == Stop::Syscall)?;
+                swap_mask(thread, mask).ok()?;
+                if stop != Stop::Syscall {
+                    return None;
+                }
                 Registers::of(thread).ok()?.rewind(thread).ok()?;
                 Some(Restart::Cancelled)
             }

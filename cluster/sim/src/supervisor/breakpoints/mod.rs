@@ -300,7 +300,7 @@ impl Machine {
     /// Executes the instruction under a breakpoint that stays.
     fn step_over(&mut self, tid: Tid, space: &Space, point: Point) {
         self.breakpoints.write(tid, space, &[point], |_| false);
-        match std::iter::repeat_with(|| arch::step(tid)).find(|it| *it != Stop::Trap) {
+        match std::iter::repeat_with(|| arch::step(tid)).find(|stop| *stop != Stop::Trap) {
             Some(Stop::Signal(libc::SIGTRAP)) => {
                 self.breakpoints.write(tid, space, &[point], |_| true)
             }
