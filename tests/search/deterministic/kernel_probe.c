@@ -1,6 +1,8 @@
 // Prints what a program can learn about the kernel and the processor, then listens.
 #define _GNU_SOURCE
 #include <fcntl.h>
+#include <ifaddrs.h>
+#include <linux/rtnetlink.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,6 +27,23 @@ static void print_file(const char *path) {
     for (int byte; file && (byte = fgetc(file)) != EOF;) putchar(byte);
 }
 
+// Reads a dump as iproute2 does: it peeks for the length of each datagram.
+static void print_dump(const char *name, int type) {
+    struct {
+        struct nlmsghdr header;
+        struct ifinfomsg body;
+    } request = {.header = {.nlmsg_len = sizeof request, .nlmsg_type = type, .nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP}};
+    static unsigned reply[8192];
+    int routing = socket(AF_NETLINK, SOCK_RAW, NETLINK_ROUTE);
+    send(routing, &request, sizeof request, 0);
+    printf("%s:", name);
+    for (long length; (length = recv(routing, NULL, 0, MSG_PEEK | MSG_TRUNC | MSG_DONTWAIT)) > 0;) {
+        printf(" %ld", recv(routing, reply, length, 0));
+    }
+    printf(" bytes\n");
+    close(routing);
+}
+
 int main(int count, char **arguments, char **environment) {
     struct utsname names;
     uname(&names);
@@ -41,6 +60,13 @@ int main(int count, char **arguments, char **environment) {
     printf("stack %p, heap %p, code %p, large %p\n", (void *)&names, malloc(1), (void *)main, (void *)first);
     printf("direct I/O: %d\n", open("direct", O_CREAT | O_EXCL | O_WRONLY | O_DIRECT, 0600) >= 0);
     printf("unlisted: %d %d\n", access("/proc/sys/kernel/tainted", F_OK), access("/sys/module", F_OK));
+    print_dump("links", RTM_GETLINK);
+    print_dump("addresses", RTM_GETADDR);
+    print_dump("routes", RTM_GETROUTE);
+    struct ifaddrs *interface = NULL;
+    for (getifaddrs(&interface); interface; interface = interface->ifa_next) {
+        printf("%s has family %d\n", interface->ifa_name, interface->ifa_addr ? interface->ifa_addr->sa_family : -1);
+    }
     const char *paths[] = {"/proc/sys/net/core/somaxconn", "/proc/sys/kernel/hostname", "/proc/version",  "/proc/cpuinfo",
                            "/proc/meminfo",                "/proc/self/maps",           "/proc/self/status", "/proc/self/stat"};
     for (size_t index = 0; index < sizeof paths / sizeof *paths; index++) print_file(paths[index]);

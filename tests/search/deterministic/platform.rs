@@ -42,6 +42,8 @@ fn programs_see_a_fixed_kernel_and_replay_however_they_are_linked() {
             "adjacent: 1",
             "direct I/O: 1",
             "unlisted: -1 -1",
+            "links: 208 bytes",
+            "eth0 has family 2",
             "somaxconn:\n4096",
             "hostname:\ns1",
             "[vdso]",

@@ -3,14 +3,13 @@
 //! The kernel changes the readiness of pipes, Unix sockets and epoll sets inside the call that causes the change. One
 //! look at the supervisor's own epoll set between two time slices therefore always finds the same events.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::RangeBounds;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::rc::Rc;
 
-use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 use nix::sys::stat::fstat;
@@ -20,6 +19,7 @@ use super::calls::{Call, Wake};
 use super::image::SCRATCH;
 use super::machine::{Machine, NodeId, ProcessId, ThreadId};
 use super::net::SocketId;
+use crate::abi::sysno::Sysno;
 use crate::abi::tracee::{Tid, field, zeroed};
 
 /// An object that the supervisor emulates.
@@ -55,6 +55,8 @@ impl Descriptor {
 pub struct Handle {
     pub fd: OwnedFd,
     pub is_socket: bool,
+    /// Only for a routing socket: the part of the current reply that has left the kernel's queue.
+    pub routing_reply: Option<RefCell<Vec<u8>>>,
     /// Set once a thread has waited for it.
     watcher: OnceCell<Rc<Epoll>>,
 }
@@ -183,9 +185,11 @@ impl Objects {
         };
         let (kind, identity) = (stat.st_mode & libc::S_IFMT, [stat.st_dev, stat.st_ino]);
         let handle = || {
+            let is_socket = kind == libc::S_IFSOCK;
             Rc::new(Handle {
+                routing_reply: (is_socket && is_routing_socket(&fd)).then(RefCell::default),
                 fd,
-                is_socket: kind == libc::S_IFSOCK,
+                is_socket,
                 watcher: OnceCell::new(),
             })
         };
@@ -257,6 +261,17 @@ impl Objects {
             self.raise(Object::Signals(id), Readiness::input(true, pending));
         }
     }
+}
+
+fn is_routing_socket(socket: &OwnedFd) -> bool {
+    let option = |name| {
+        let (mut value, mut length) = (-1, size_of::<i32>() as u32);
+        let (fd, buffer) = (socket.as_raw_fd(), (&raw mut value).cast());
+        // SAFETY: the buffer is valid for `length` bytes.
+        unsafe { libc::getsockopt(fd, libc::SOL_SOCKET, name, buffer, &mut length) };
+        value
+    };
+    option(libc::SO_DOMAIN) == libc::AF_NETLINK && option(libc::SO_PROTOCOL) == libc::NETLINK_ROUTE
 }
 
 /// FUSE refuses `fstat` outside the user namespace of its mount, but reveals these two numbers.

@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 
-use crate::abi::sysno::Sysno;
 use libc::{POLLIN, POLLOUT};
 use nix::errno::Errno;
 use nix::sys::socket::{SockType, getsockopt, sockopt};
@@ -10,6 +9,7 @@ use nix::sys::time::TimeValLike;
 
 use super::message::Message;
 use super::{Answer, Call, OnSignal, Outcome};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::clock::{MICROSECOND, MILLISECOND};
 use crate::supervisor::descriptors::{Descriptor, Handle, Object};
 use crate::supervisor::image::SCRATCH;
@@ -75,7 +75,12 @@ impl Machine {
             Descriptor::Kernel(handle)
                 if call.reads() || matches!(call.name, Sysno::accept | Sysno::accept4) =>
             {
-                self.read_from_kernel(call, &handle)
+                match &handle.routing_reply {
+                    Some(earlier) if call.reads() => {
+                        self.receive_routing_reply(call, &handle, earlier)
+                    }
+                    _ => self.read_from_kernel(call, &handle),
+                }
             }
             _ => Ok(Outcome::Native),
         }

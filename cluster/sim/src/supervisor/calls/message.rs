@@ -3,11 +3,11 @@
 use std::mem::offset_of;
 use std::net::{IpAddr, SocketAddr};
 
-use crate::abi::sysno::Sysno::*;
 use nix::errno::Errno;
 
 use super::ancillary::ControlMessage;
 use super::{Answer, Call, Outcome};
+use crate::abi::sysno::Sysno::*;
 use crate::abi::tracee::{Span, Tid};
 
 /// Of `sendmmsg` and `recvmmsg`, this is the first.
@@ -90,13 +90,10 @@ impl Call {
 
     pub(super) fn write_address(
         &self,
-        [address, length_at]: Span,
+        name: Span,
         value: Option<SocketAddr>,
         is_v6: bool,
     ) -> nix::Result<()> {
-        if address == 0 {
-            return Ok(());
-        }
         let bytes = value.map_or(Vec::new(), |value| {
             let start =
                 |family: i32| [(family as u16).to_ne_bytes(), value.port().to_be_bytes()].concat();
@@ -109,6 +106,14 @@ impl Call {
                 IpAddr::V6(ip) => v6(ip),
             }
         });
+        self.write_name(name, &bytes)
+    }
+
+    /// Stores as much of a socket address as fits, if the caller wants it.
+    pub(super) fn write_name(&self, [address, length_at]: Span, bytes: &[u8]) -> nix::Result<()> {
+        if address == 0 {
+            return Ok(());
+        }
         let room = self.tid.read::<u32>(length_at)? as usize;
         self.tid
             .write_all(address, &bytes[..room.min(bytes.len())])?;

@@ -16,6 +16,7 @@ mod io;
 mod lock;
 mod memory;
 mod message;
+mod netlink;
 mod poll;
 mod process;
 mod resources;
@@ -30,13 +31,13 @@ mod views;
 
 use std::rc::Rc;
 
-use crate::abi::sysno::Sysno::{self, *};
 use nix::errno::Errno;
 
 use super::clock::{Deadline, Nanos};
 use super::descriptors::Handle;
 use super::machine::{Machine, NodeId, Process, ProcessId, State, ThreadId};
 use crate::GapKind;
+use crate::abi::sysno::Sysno::{self, *};
 use crate::abi::tracee::{Frame, Tid};
 pub use directory::Directories;
 pub use file_times::FileTimes;
