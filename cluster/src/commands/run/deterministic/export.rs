@@ -1,11 +1,15 @@
 //! Copies a run's files out of the simulation's private file system.
 
 use std::fs::{self, File, Permissions};
-use std::io::{self, Read, Seek, SeekFrom};
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::io;
+use std::os::unix::fs::{FileExt, PermissionsExt, symlink};
 use std::path::Path;
 
+use crc32c::crc32c_append;
 use nix::unistd::{Whence, lseek};
+
+/// The smallest page size, and thus a divisor of the offset of every hole.
+const BLOCK_BYTES: usize = 4096;
 
 /// Returns a checksum of the names, modes and contents. Sockets, FIFOs and devices are left out.
 pub(super) fn copy_contents(from: &Path, to: &Path) -> io::Result<u32> {
@@ -23,12 +27,12 @@ pub(super) fn copy_contents(from: &Path, to: &Path) -> io::Result<u32> {
             let copy = File::create(&to)?;
             copy.set_permissions(Permissions::from_mode(mode))?;
             copy.set_len(found.len())?;
-            sum = copy_data(&File::open(&from)?, &copy)?;
-            sum = crc32c::crc32c_append(sum, &found.len().to_le_bytes());
+            sum = copy_blocks(&File::open(&from)?, &copy)?;
+            sum = crc32c_append(sum, &found.len().to_le_bytes());
         } else if found.is_symlink() {
             symlink(fs::read_link(&from)?, &to)?;
         }
-        total = total.wrapping_add(crc32c::crc32c_append(
+        total = total.wrapping_add(crc32c_append(
             sum ^ mode,
             entry.file_name().as_encoded_bytes(),
         ));
@@ -36,17 +40,45 @@ pub(super) fn copy_contents(from: &Path, to: &Path) -> io::Result<u32> {
     Ok(total)
 }
 
-/// Skips holes, which make up most of a preallocated log.
-fn copy_data(mut from: &File, mut to: &File) -> io::Result<u32> {
-    let (mut end, mut copy) = (0, crc32c::Crc32cWriter::new(to));
-    while let Ok(start) = lseek(from, end, Whence::SeekData) {
-        end = lseek(from, start, Whence::SeekHole)?;
-        from.seek(SeekFrom::Start(start as u64))?;
-        to.seek(SeekFrom::Start(start as u64))?;
-        io::copy(
-            &mut io::BufReader::with_capacity(128 << 10, from.take((end - start) as u64)),
-            &mut copy,
-        )?;
+/// Copies and checksums the blocks that are not all zeros. Holes make up most of a preallocated log, and where the kernel keeps
+/// them must not change the checksum.
+fn copy_blocks(from: &File, to: &File) -> io::Result<u32> {
+    let (mut offset, mut sum, mut buffer) = (0, 0, vec![0; 32 * BLOCK_BYTES]);
+    while let Ok(start) = lseek(from, offset as i64, Whence::SeekData) {
+        offset = start as u64;
+        let length = from.read_at(&mut buffer, offset)?;
+        if length == 0 {
+            break;
+        }
+        for block in buffer[..length].chunks(BLOCK_BYTES) {
+            if block != &[0; BLOCK_BYTES][..block.len()] {
+                to.write_all_at(block, offset)?;
+                sum = crc32c_append(crc32c_append(sum, &offset.to_le_bytes()), block);
+            }
+            offset += block.len() as u64;
+        }
     }
-    Ok(copy.crc32c())
+    Ok(sum)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_checksum_depends_on_the_contents_and_not_on_holes() -> io::Result<()> {
+        let checksum = |written_zeros: usize, offset: u64| {
+            let (from, to) = (tempfile::tempdir()?, tempfile::tempdir()?);
+            let log = File::create(from.path().join("log"))?;
+            log.set_len(4 << 20)?;
+            log.write_all_at(&vec![0; written_zeros], 0)?;
+            log.write_all_at(b"entry", offset)?;
+            let sum = copy_contents(from.path(), to.path())?;
+            assert!(fs::read(to.path().join("log"))? == fs::read(from.path().join("log"))?);
+            io::Result::Ok(sum)
+        };
+        assert_eq!(checksum(0, 1 << 20)?, checksum(2 << 20, 1 << 20)?);
+        assert_ne!(checksum(0, 1 << 20)?, checksum(0, 2 << 20)?);
+        Ok(())
+    }
 }
