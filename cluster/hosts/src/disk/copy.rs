@@ -1,7 +1,7 @@
 //! Copies a directory tree as `cp -a` does: with holes, hard links, owners, modes, times and extended attributes.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::ffi::OsStrExt;
@@ -21,16 +21,20 @@ pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     copy_entry(from, to, &mut BTreeMap::new())
 }
 
+/// The entries of a directory in the order of copying. That order decides the inode numbers, which a simulation must repeat.
+pub(crate) fn sorted_names(dir: &Path) -> io::Result<Vec<OsString>> {
+    let names = fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name()));
+    let mut names = names.collect::<io::Result<Vec<_>>>()?;
+    names.sort();
+    Ok(names)
+}
+
 /// `copies` has the first copy of each inode with several links.
 fn copy_entry(from: &Path, to: &Path, copies: &mut BTreeMap<u64, PathBuf>) -> io::Result<()> {
     let metadata = fs::symlink_metadata(from)?;
     if metadata.is_dir() {
         fs::create_dir_all(to)?;
-        let names = fs::read_dir(from)?.map(|entry| Ok(entry?.file_name()));
-        let mut names = names.collect::<io::Result<Vec<_>>>()?;
-        // The order decides the inode numbers, which a simulation must repeat.
-        names.sort();
-        for name in names {
+        for name in sorted_names(from)? {
             copy_entry(&from.join(&name), &to.join(&name), copies)?;
         }
     } else if let Some(first) = copies.get(&metadata.ino()) {

@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
+use crate::disk::sorted_names;
 use crate::unpacked::resolve;
 
 /// Resolves a path inside `root` to a real, symlink-free path, which need not exist.
@@ -39,9 +40,8 @@ pub fn copy_except(from: &Path, to: &Path, durable: bool, skipped: &[PathBuf]) -
         return symlink(fs::read_link(from)?, to);
     } else if metadata.is_dir() {
         fs::create_dir(to)?;
-        for entry in fs::read_dir(from)? {
-            let entry = entry?;
-            let (from, to) = (entry.path(), to.join(entry.file_name()));
+        for name in sorted_names(from)? {
+            let (from, to) = (from.join(&name), to.join(&name));
             if !skipped.contains(&from) {
                 copy_except(&from, &to, durable, skipped)?;
             }
