@@ -328,6 +328,20 @@ impl Tid {
             .into_owned()
     }
 
+    /// Executes a call in a thread that is stopped outside of any call, and restores its registers.
+    pub fn inject(self, call: Sysno, arguments: &[u64]) {
+        let registers = self.registers();
+        let _ = Frame::at_exit(self, super::vdso::SYSCALL_INSTRUCTION).execute(call, arguments);
+        registers.write(self);
+    }
+
+    /// The fields of the thread's `stat` from the one with this number in proc(5), which must be 3 or more.
+    pub fn stat_fields(self, first: usize) -> Vec<String> {
+        let stat = self.proc_file("stat");
+        let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ');
+        fields.skip(first - 3).map(str::to_owned).collect()
+    }
+
     /// The text of a file in the thread's `/proc` directory; empty if the thread is gone.
     pub fn proc_file(self, name: &str) -> String {
         let bytes = std::fs::read(format!("/proc/{0}/task/{0}/{name}", self.0)).unwrap_or_default();

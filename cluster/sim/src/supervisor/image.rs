@@ -265,9 +265,8 @@ impl Start {
         self.registers.set_pc(self.value(AT_ENTRY));
 
         // `struct prctl_mm_map`, and the vector that it points to, by which a debugger finds the executable.
-        let stat = self.tid.proc_file("stat");
-        let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ');
-        let strings = fields.skip(45).take(4).flat_map(str::parse::<u64>);
+        let fields = self.tid.stat_fields(48);
+        let strings = fields.iter().take(4).flat_map(|field| field.parse::<u64>());
         let heap = (self.stack_pointer() / 3 * 2).next_multiple_of(1 << 30);
         let mut map = vec![
             to,

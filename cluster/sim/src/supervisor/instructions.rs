@@ -17,8 +17,7 @@ use super::signals::{SignalSets, bit};
 use crate::GapKind;
 use crate::abi::arch::{self, ABI, Kind};
 use crate::abi::sysno::Sysno;
-use crate::abi::tracee::{Frame, Tid};
-use crate::abi::vdso::SYSCALL_INSTRUCTION;
+use crate::abi::tracee::Tid;
 use crate::symbols::unwind_ranges;
 
 /// The start of an `.eh_frame_hdr` with the encodings that all linkers use.
@@ -276,10 +275,8 @@ impl Machine {
             return false;
         };
         self.processes[process].has_emulated = false;
-        let (registers, _) = (tid.registers(), tid.write(SCRATCH, action));
-        let _ = Frame::at_exit(tid, SYSCALL_INSTRUCTION)
-            .execute(Sysno::rt_sigaction, &[libc::SIGSEGV as u64, SCRATCH, 0, 8]);
-        registers.write(tid);
+        let _ = tid.write(SCRATCH, action);
+        tid.inject(Sysno::rt_sigaction, &[libc::SIGSEGV as u64, SCRATCH, 0, 8]);
         true
     }
 }

@@ -20,6 +20,8 @@ pub struct Region {
     pub addresses: Range<u64>,
     pub permissions: String,
     pub offset: u64,
+    /// The device and inode number of the mapped file.
+    pub file: [u64; 2],
     /// A path, a label in brackets, or empty.
     pub name: String,
 }
@@ -35,11 +37,15 @@ impl Region {
         let region = |line: &str| {
             let mut fields = line.splitn(6, ' ');
             let (start, end) = fields.next()?.split_once('-')?;
+            let (permissions, offset) = (fields.next()?, fields.next()?);
+            let (major, minor) = fields.next()?.split_once(':')?;
+            let device = libc::makedev(hex(major)? as u32, hex(minor)? as u32);
             Some(Region {
                 addresses: hex(start)?..hex(end)?,
-                permissions: fields.next()?.to_owned(),
-                offset: hex(fields.next()?)?,
-                name: fields.nth(2).unwrap_or_default().trim_start().to_owned(),
+                permissions: permissions.to_owned(),
+                offset: hex(offset)?,
+                file: [device, fields.next()?.parse().ok()?],
+                name: fields.next().unwrap_or_default().trim_start().to_owned(),
             })
         };
         maps.lines().filter_map(region).collect()
@@ -120,6 +126,7 @@ mod tests {
              8fffe0000-900000000 rw-p 00000000 00:00 0      [stack]\n",
         );
         assert_eq!(regions[1].name, "/lib/with space.so");
+        assert_eq!(regions[1].file, [libc::makedev(0xfe, 0), 12]);
         let place = |length, alignment| free_address(&regions, length, alignment);
         assert_eq!(place(0x30_0000, 0x1000), Some(0x7_ffd0_0000));
         assert_eq!(place(0x30_0000, 0x20_0000), Some(0x7_ff00_0000));

@@ -151,17 +151,16 @@ impl Machine {
             self.recorder
                 .command(pid, &String::from_utf8_lossy(&command));
             let link = format!("/proc/{}/exe", pid.0);
+            let path = fs::read_link(&link)?;
             // An executable that may not be read stays as it is.
             if let Ok(file) = fs::File::open(&link) {
-                let path = fs::read_link(&link)?;
                 let is_own_code =
                     |region: &Region| region.is_code() && path.as_os_str() == &*region.name;
                 for region in Region::all(pid).into_iter().filter(is_own_code) {
                     self.patch_code(id, pid, &file, region.addresses, region.offset);
                 }
             }
-            self.recorder
-                .program_at(&fs::read_link(&link)?.to_string_lossy(), &link);
+            self.recorder.program_at(&path.to_string_lossy(), &link);
             pid.proc_file("cmdline")
                 .split('\0')
                 .skip(1)

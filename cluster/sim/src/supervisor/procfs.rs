@@ -368,6 +368,7 @@ fn memory_map(real: &str, details: impl Fn(&Region) -> String) -> String {
             permissions,
             offset,
             name,
+            ..
         } = region;
         let (start, end) = (addresses.start, addresses.end);
         format!(

@@ -107,11 +107,10 @@ impl Watchdog {
 
     /// The thread's state, and its user and system time.
     fn sample(&self) -> (char, u64, u64) {
-        let stat = self.tid.proc_file("stat");
-        let fields = stat.rsplit(") ").next().unwrap_or_default();
-        let ticks = |index| fields.split(' ').nth(index)?.parse().ok();
+        let fields = self.tid.stat_fields(3);
+        let ticks = |index: usize| fields.get(index)?.parse().ok();
         (
-            fields.chars().next().unwrap_or_default(),
+            fields[0].chars().next().unwrap_or_default(),
             ticks(11).unwrap_or(0),
             ticks(12).unwrap_or(0),
         )

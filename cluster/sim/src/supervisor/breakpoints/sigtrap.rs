@@ -4,11 +4,10 @@
 //! with breakpoints therefore always has a handler: its own, or else the *sentinel*. A missing handler then proves that the signal
 //! was blocked. The sentinel is a breakpoint that runs with the signal blocked, and so has the effect of the default action.
 
-use crate::abi::sysno::Sysno;
-
 use crate::abi::arch::ABI;
+use crate::abi::sysno::Sysno;
 use crate::abi::tracee::{Frame, Stop, Tid};
-use crate::abi::vdso::{SENTINEL, SYSCALL_INSTRUCTION};
+use crate::abi::vdso::SENTINEL;
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::{Machine, ThreadId};
 use crate::supervisor::signals::{SignalSets, bit};
@@ -61,15 +60,8 @@ impl TrapAction {
             u64::MAX,
         ];
         let _ = tid.write(SCRATCH, if self.has_handler() { self.0 } else { sentinel });
-        inject(tid, Sysno::rt_sigaction, &[TRAP, SCRATCH, 0, 8]);
+        tid.inject(Sysno::rt_sigaction, &[TRAP, SCRATCH, 0, 8]);
     }
-}
-
-/// Makes a call that cannot fail, in a thread that is not inside another.
-fn inject(tid: Tid, call: Sysno, arguments: &[u64]) {
-    let registers = tid.registers();
-    let _ = Frame::at_exit(tid, SYSCALL_INSTRUCTION).execute(call, arguments);
-    registers.write(tid);
 }
 
 pub(super) fn is_sigaction(frame: &Frame) -> bool {
@@ -121,11 +113,7 @@ impl Machine {
             let [group, thread] = [process.threads[0], id]
                 .map(|it| self.threads[it].ids.last().map_or(0, |id| *id as u64));
             let _ = tid.write(SCRATCH, info);
-            inject(
-                tid,
-                Sysno::rt_tgsigqueueinfo,
-                &[group, thread, TRAP, SCRATCH],
-            );
+            tid.inject(Sysno::rt_tgsigqueueinfo, &[group, thread, TRAP, SCRATCH]);
         }
     }
 
@@ -146,7 +134,7 @@ impl Machine {
             let _ = tid.write(old, own.trap_action.0);
         }
         if new != 0 {
-            inject(tid, Sysno::rt_sigaction, &[TRAP, 0, SCRATCH, 8]);
+            tid.inject(Sysno::rt_sigaction, &[TRAP, 0, SCRATCH, 8]);
             own.trap_action = tid
                 .read(SCRATCH)
                 .ok()

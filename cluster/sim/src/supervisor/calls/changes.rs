@@ -1,12 +1,13 @@
 //! The calls that change files other than by writing, and the timestamps that each updates.
 
-use crate::abi::sysno::Sysno::*;
 use libc::{AT_EMPTY_PATH, AT_FDCWD, AT_SYMLINK_NOFOLLOW};
 use nix::errno::Errno;
 
 use super::file_times::{Change, Identity, Timestamp};
 use super::{Answer, Call, Outcome, SUCCESS};
+use crate::abi::sysno::Sysno::*;
 use crate::supervisor::image::SCRATCH;
+use crate::supervisor::layout::Region;
 use crate::supervisor::machine::Machine;
 
 /// Room for a path, after that for a `struct stat`.
@@ -312,28 +313,11 @@ impl Machine {
     }
 
     pub(super) fn touch_mapping(&mut self, call: &Call) {
-        let hex = |text| u64::from_str_radix(text, 16).ok();
-        let maps = call.tid.proc_file("maps");
-        let file = maps
-            .lines()
-            .filter(|line| line.contains(" rw-s "))
-            .find_map(|line| {
-                let [range, _, _, device, inode, ..] = line.split(' ').collect::<Vec<_>>()[..]
-                else {
-                    return None;
-                };
-                let ((start, end), (major, minor)) =
-                    (range.split_once('-')?, device.split_once(':')?);
-                let file = [
-                    libc::makedev(hex(major)? as u32, hex(minor)? as u32),
-                    inode.parse().ok()?,
-                ];
-                (hex(start)?..hex(end)?)
-                    .contains(&call.args[0])
-                    .then_some(file)
-            });
-        if let Some(file) = file {
-            self.touch(call, file, Change::Contents);
+        let is_written = |region: &Region| {
+            region.permissions == "rw-s" && region.addresses.contains(&call.args[0])
+        };
+        if let Some(region) = Region::all(call.tid).into_iter().find(is_written) {
+            self.touch(call, region.file, Change::Contents);
         }
     }
 }

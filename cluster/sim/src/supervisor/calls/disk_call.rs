@@ -5,12 +5,12 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 
 use super::file_times::{Change, Identity};
 use super::message::Message;
 use super::{Answer, Call, OnSignal, Outcome};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::clock::{MILLISECOND, Nanos};
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::{Machine, ROOT, State};

@@ -4,13 +4,13 @@ use std::fs::File;
 use std::io::{Read, Seek};
 use std::os::fd::AsFd;
 
-use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 
 use super::changes::Target;
 use super::file_times::{Change, Identity};
 use super::message::Message;
 use super::{Answer, Call, Outcome};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::descriptors::poll_now;
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::Machine;
@@ -27,6 +27,11 @@ impl Machine {
             .descriptors
             .duplicate(fd as i32)
             .map(File::from)
+    }
+
+    pub(super) fn is_regular(&mut self, call: &Call, target: Target) -> bool {
+        let status = self.status(call, target);
+        status.is_some_and(|status| status.st_mode & libc::S_IFMT == libc::S_IFREG)
     }
 
     pub(super) fn open(&mut self, call: &Call) -> Answer {
@@ -78,7 +83,7 @@ impl Machine {
         }
         let fd = match self.execute(call, call.name, &[]) {
             // Before Linux 6.6, tmpfs creates the file and then refuses the flag.
-            Err(Errno::EINVAL) if has(libc::O_DIRECT) => {
+            Err(Errno::EINVAL) if has(libc::O_DIRECT) && self.is_regular(call, target) => {
                 let flags = flags & !(libc::O_DIRECT | libc::O_EXCL);
                 self.execute(
                     call,

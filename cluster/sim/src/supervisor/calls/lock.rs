@@ -4,11 +4,12 @@
 
 use std::os::fd::AsRawFd;
 
-use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 use rand::RngExt;
 
+use super::changes::Target;
 use super::{Answer, Call, OnSignal, Outcome, SUCCESS, Wake};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::clock::{MICROSECOND, MILLISECOND};
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::{Machine, NodeId, State};
@@ -56,13 +57,15 @@ impl Machine {
                 self.async_nodes.insert(call.node);
                 Ok(Outcome::Native)
             }
-            // Before Linux 6.6, tmpfs refuses `O_DIRECT`.
-            libc::F_SETFL => {
-                let buffered = call.with(2, call.int(2) & !libc::O_DIRECT);
-                let set = self.execute(call, call.name, &[]);
-                set.or_else(|_| self.execute(call, call.name, &buffered))
-                    .map(Outcome::Return)
-            }
+            libc::F_SETFL => match self.execute(call, call.name, &[]) {
+                // Before Linux 6.6, tmpfs refuses `O_DIRECT`.
+                Err(Errno::EINVAL) if self.is_regular(call, Target::fd(call.args[0])) => {
+                    let buffered = call.with(2, call.int(2) & !libc::O_DIRECT);
+                    self.execute(call, call.name, &buffered)
+                        .map(Outcome::Return)
+                }
+                result => result.map(Outcome::Return),
+            },
             // Breaking a lease would block another process in `open`.
             libc::F_SETLEASE => self.unmodelled(call, "F_SETLEASE", Errno::EINVAL),
             _ => Ok(Outcome::Native),

@@ -2,12 +2,12 @@
 
 use std::os::fd::AsRawFd;
 
-use crate::abi::sysno::Sysno;
 use libc::{POLLERR, POLLHUP, POLLIN, POLLNVAL, POLLOUT, POLLPRI, pollfd};
 use nix::errno::Errno;
 
 use super::time::{TIMESPEC, TIMEVAL, encode};
 use super::{Answer, Call, OnSignal, Outcome, SUCCESS};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::clock::MILLISECOND;
 use crate::supervisor::descriptors::{Descriptor, Object, poll_all};
 use crate::supervisor::machine::Machine;

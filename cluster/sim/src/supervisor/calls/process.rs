@@ -1,10 +1,10 @@
 //! Waiting for other processes, exiting, and the creation of nodes.
 
-use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 
 use super::time::TIMESPEC;
 use super::{Answer, Call, OnSignal, Outcome, SUCCESS};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::{Machine, ROOT};
 use crate::supervisor::signals::without_cpu_times;

@@ -1,11 +1,11 @@
 //! Calls that describe the machine or its load, and `getrandom`.
 
-use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 
 use super::io::MAX_RANDOM;
 use super::time::{TIMEVAL, encode};
 use super::{Answer, Call, Outcome};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::clock::{ClockKind, SECOND};
 use crate::supervisor::machine::Machine;
 use crate::supervisor::procfs::{CORES, MEMORY_BYTES, RESIDENT_KB, TICK};

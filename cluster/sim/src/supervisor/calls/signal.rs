@@ -2,13 +2,13 @@
 
 use std::rc::Rc;
 
-use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 use nix::unistd::{Pid, getpgid};
 
 use super::message::Message;
 use super::time::TIMESPEC;
 use super::{Answer, Call, OnSignal, Outcome};
+use crate::abi::sysno::Sysno;
 use crate::abi::tracee::field;
 use crate::supervisor::beacon::Readiness;
 use crate::supervisor::descriptors::{Descriptor, Handle, Object};

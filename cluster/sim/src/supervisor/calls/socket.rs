@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 
-use crate::abi::sysno::Sysno;
 use libc::{POLLIN, POLLOUT};
 use nix::errno::Errno;
 use nix::sys::socket::sockopt::{ReceiveTimeout, SendTimeout};
@@ -11,6 +10,7 @@ use nix::unistd::{Whence, lseek};
 
 use super::message::Message;
 use super::{Answer, Call, Outcome, SUCCESS};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::descriptors::{Handle, Object};
 
 use crate::supervisor::machine::Machine;

@@ -3,11 +3,11 @@
 use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, OwnedFd};
 
-use crate::abi::sysno::Sysno;
 use libc::{IPPROTO_TCP, SOL_SOCKET};
 use nix::errno::Errno;
 
 use super::{Answer, Call, Outcome, SUCCESS};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::clock::{MILLISECOND, SECOND};
 use crate::supervisor::descriptors::opened;
 use crate::supervisor::machine::Machine;

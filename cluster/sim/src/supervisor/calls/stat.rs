@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixDatagram;
 
-use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 
@@ -12,6 +11,7 @@ use super::file_times::{Identity, Timestamp};
 use super::sync::Disk;
 use super::time::{TIMESPEC, encode};
 use super::{Answer, Call, Outcome, SUCCESS};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::clock::{ClockKind, Nanos, SECOND};
 use crate::supervisor::machine::{Machine, ROOT};
 use crate::supervisor::project::inode_of;

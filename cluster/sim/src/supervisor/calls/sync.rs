@@ -6,12 +6,12 @@
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 
-use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 use rand::RngExt;
 
 use super::changes::Target;
 use super::{Answer, Call, Outcome};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::clock::{MICROSECOND, Nanos};
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::{Machine, ROOT};

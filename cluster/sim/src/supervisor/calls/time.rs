@@ -1,10 +1,10 @@
 //! Clock reads, timeouts and sleeps.
 
-use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 use rand::RngExt;
 
 use super::{Answer, Call, OnSignal, Outcome, SUCCESS};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::clock::{ClockKind, Deadline, MICROSECOND, MILLISECOND, Nanos, SECOND};
 use crate::supervisor::machine::Machine;
 

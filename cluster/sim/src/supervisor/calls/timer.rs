@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
-use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 
 use super::message::Message;
 use super::time::{TIMESPEC, TIMEVAL, clock_kind, encode};
 use super::{Answer, Call, Outcome, SUCCESS};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::beacon::Readiness;
 use crate::supervisor::clock::{ClockKind, Deadline, Nanos, SECOND};
 use crate::supervisor::descriptors::{Handle, Object};

@@ -4,10 +4,10 @@ use std::fs;
 use std::io::{Read, Seek};
 use std::os::unix::fs::FileExt;
 
-use crate::abi::sysno::Sysno;
 use nix::errno::Errno;
 
 use super::{Answer, Call, Outcome};
+use crate::abi::sysno::Sysno;
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::Machine;
 use crate::supervisor::procfs::View;
