@@ -53,6 +53,7 @@ fn programs_see_a_fixed_kernel_and_replay_however_they_are_linked() {
     }
 }
 
+#[cfg(target_arch = "x86_64")]
 #[apply(slow!)]
 fn a_random_instruction_that_cannot_be_replaced_is_noted() {
     let workdir = build_probe("-static -fno-asynchronous-unwind-tables -fno-unwind-tables");
@@ -64,6 +65,15 @@ fn a_random_instruction_that_cannot_be_replaced_is_noted() {
             .stdout
             .contains("random numbers")
     );
+}
+
+/// OpenSSL has such code.
+#[cfg(target_arch = "aarch64")]
+#[apply(slow!)]
+fn a_random_instruction_without_unwind_tables_is_replaced() {
+    let workdir = build_probe("-fno-asynchronous-unwind-tables -fno-unwind-tables");
+    let result = assert_replays(&workdir, "plan.yaml");
+    assert_eq!(result["simulation"]["unemulated_randomness"], Json::Null);
 }
 
 #[apply(slow!)]

@@ -201,9 +201,11 @@ impl RandomInstructions {
             match start_of(address).and_then(|start| offset.checked_sub(address - start)) {
                 Some(start) if headers.leads_to_random(start, offset) => found.offsets.push(offset),
                 Some(_) => {}
+                None if address_in(&headers.sections).is_none() => {}
+                None if ABI.has_aligned_instructions => found.offsets.push(offset),
                 None => {
-                    found.has_doubtful |= address_in(&headers.sections).is_some()
-                        && headers.leads_to_random(offset.saturating_sub(RESYNCHRONIZATION), offset)
+                    let start = offset.saturating_sub(RESYNCHRONIZATION);
+                    found.has_doubtful |= headers.leads_to_random(start, offset);
                 }
             }
         }

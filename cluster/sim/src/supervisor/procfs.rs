@@ -385,7 +385,12 @@ fn memory_map(real: &str, details: impl Fn(&Region) -> String) -> String {
 fn region_statistics(region: &Region) -> String {
     let sizes = kilobytes("Size", |_| region.len())
         + &kilobytes("KernelPageSize MMUPageSize", |_| page_size());
-    sizes + &kilobytes(REGION_FIELDS, |_| 0) + "VmFlags: mr \n"
+    // On aarch64, Redis refuses to start unless a page that it wrote before a `fork` is dirty in the child.
+    let counters = kilobytes(REGION_FIELDS, |name| match name {
+        "Rss" | "Shared_Dirty" if region.permissions.contains('w') => page_size(),
+        _ => 0,
+    });
+    sizes + &counters + "VmFlags: mr \n"
 }
 
 /// The mounts that every node has, and those of the run's own files. The others depend on the machine.

@@ -36,6 +36,8 @@ pub struct Abi {
     pub breakpoint_code: i32,
     /// The length of an instruction that returns a random number, without its prefixes.
     pub random_bytes: usize,
+    /// Whether all instructions are aligned words. Other bytes of an executable section then hardly ever look like a given one.
+    pub has_aligned_instructions: bool,
     /// The most instructions in an entry of the PLT.
     pub plt_instructions: usize,
     /// The DWARF numbers of the stack pointer, the frame pointer and the return address.

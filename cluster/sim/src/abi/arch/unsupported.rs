@@ -16,6 +16,7 @@ pub const ABI: Abi = Abi {
     breakpoint_advance: 0,
     breakpoint_code: 0,
     random_bytes: 1,
+    has_aligned_instructions: false,
     plt_instructions: 0,
     dwarf_registers: [0; 3],
     vdso_version: "",

@@ -38,6 +38,7 @@ pub const ABI: Abi = Abi {
     breakpoint_advance: 0,
     breakpoint_code: libc::TRAP_BRKPT,
     random_bytes: 4,
+    has_aligned_instructions: true,
     plt_instructions: 6,
     dwarf_registers: [31, 29, 30],
     vdso_version: "LINUX_2.6.39",

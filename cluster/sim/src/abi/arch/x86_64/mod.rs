@@ -31,6 +31,7 @@ pub const ABI: Abi = Abi {
     breakpoint_advance: 1,
     breakpoint_code: libc::SI_KERNEL,
     random_bytes: 3,
+    has_aligned_instructions: false,
     plt_instructions: 2,
     dwarf_registers: [7, 6, 16],
     vdso_version: "LINUX_2.6",
