@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::Value as Json;
 
-use crate::harness::{Need, require, unavailable};
+use crate::harness::{Need, require, skip, unavailable};
 use crate::support::{Output, Workdir};
 
 /// A system with idle servers. The tests read their clocks through `exec`.
@@ -128,17 +128,32 @@ pub fn write_32_bit_program(path: &Path, sleeps: bool) {
     const BASE: u32 = 0x0804_8000;
     const HEADERS: u32 = 52 + 32;
     let write = |path: &Path, call: u8| {
-        // mov eax, call; xor ebx, ebx; int 0x80; jmp back
-        let code = [0xb8, call, 0, 0, 0, 0x31, 0xdb, 0xcd, 0x80, 0xeb, 0xf5];
+        let (machine, flags, code) = if cfg!(target_arch = "aarch64") {
+            // mov r7, call; mov r0, 0; svc 0; b back
+            let code = [
+                0xe3a0_7000 | u32::from(call),
+                0xe3a0_0000,
+                0xef00_0000,
+                0xeaff_fffb,
+            ];
+            (40, 0x0500_0000, code.map(u32::to_le_bytes).concat())
+        } else {
+            // mov eax, call; xor ebx, ebx; int 0x80; jmp back
+            (
+                3,
+                0,
+                vec![0xb8, call, 0, 0, 0, 0x31, 0xdb, 0xcd, 0x80, 0xeb, 0xf5],
+            )
+        };
         let size = HEADERS + code.len() as u32;
         let identity = [u32::from_le_bytes(*b"\x7fELF"), 0x01_01_01, 0, 0];
         let header = [
-            3 << 16 | 2,
+            machine << 16 | 2,
             1,
             BASE + HEADERS,
             52,
             0,
-            0,
+            flags,
             32 << 16 | 52,
             1,
             0,
@@ -158,7 +173,13 @@ pub fn write_32_bit_program(path: &Path, sleeps: bool) {
         .status()
         .is_ok_and(|status| status.success())
     {
-        unavailable("a kernel that runs 32-bit programs");
+        // Many ARM processors cannot run them.
+        let give_up = if cfg!(target_arch = "aarch64") {
+            skip
+        } else {
+            unavailable
+        };
+        give_up("a kernel that runs 32-bit programs");
     }
     write(path, if sleeps { pause } else { exit });
 }

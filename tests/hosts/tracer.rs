@@ -113,7 +113,8 @@ fn every_time_api_returns_the_skewed_time() {
         .lines()
         .filter_map(|line| line.strip_prefix("ahead "));
     let aheads: Vec<&str> = aheads.collect();
-    assert_eq!(aheads.len(), 8, "{output}");
+    let apis = if cfg!(target_arch = "x86_64") { 8 } else { 7 };
+    assert_eq!(aheads.len(), apis, "{output}");
     for ahead in aheads {
         let (how, seconds) = ahead.split_once(' ').expect("two words");
         let seconds: i64 = seconds.parse().expect("a number");
@@ -152,6 +153,7 @@ fn asks_in_every_way() {
         libc::syscall(libc::SYS_gettimeofday, &mut time, 0);
         report("direct-gettimeofday", time.tv_sec);
         report("time", libc::time(std::ptr::null_mut()));
+        #[cfg(target_arch = "x86_64")]
         report("direct-time", libc::syscall(libc::SYS_time, 0));
     }
 }

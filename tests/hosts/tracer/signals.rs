@@ -65,7 +65,9 @@ fn calls_under_signals() {
         let calls: [(&str, &dyn Fn() -> c_long); 6] = [
             ("monotonic timer", &arm(libc::CLOCK_MONOTONIC)),
             ("wall-clock timer", &arm(libc::CLOCK_REALTIME)),
-            ("time", &|| libc::syscall(libc::SYS_time, 0)),
+            ("gettimeofday", &|| {
+                libc::syscall(libc::SYS_gettimeofday, 0, 0)
+            }),
             ("syncfs", &|| libc::syncfs(other_disk.as_raw_fd()).into()),
             ("execve", &|| {
                 libc::execv(c"/nowhere".as_ptr(), &null()).into()
