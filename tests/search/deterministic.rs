@@ -447,6 +447,28 @@ fn a_server_crashes_between_two_writes() {
     assert!(output.contains("started with 7 ticks"), "{output}");
 }
 
+#[apply(role!)]
+fn creating_server() {
+    let _listener = TcpListener::bind("0.0.0.0:7000").expect("a port");
+    for number in 1.. {
+        thread::sleep(Duration::from_millis(100));
+        println!("{number}: {:?}", fs::create_dir(format!("dir{number}")));
+    }
+}
+
+#[apply(slow!)]
+fn a_call_that_was_held_before_its_effect_is_repeated() {
+    require(&[Need::Disks]);
+    let workdir = Workdir::new();
+    write_plan(&workdir, "creating_server", 0);
+    let fault = "{when: {creates: {s1: dir3}, stage: before, and: 200ms}, for: 10ms, pause: s1}";
+    let plan = read(&workdir, "", "plan.yaml").replace("faults: [", &format!("faults: [{fault}, "));
+    workdir.write_file("plan.yaml", &plan);
+    simulate(&workdir, "first", &["plan.yaml"]);
+    let output = read(&workdir, "first", "nodes/s1/output.log");
+    assert!(output.contains("\n3: Ok(())\n4: Ok(())"), "{output}");
+}
+
 #[apply(costly!)]
 fn a_replay_stops_for_a_debugger_until_down() {
     require(&[Need::Disks]);

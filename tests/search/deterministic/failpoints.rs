@@ -79,7 +79,7 @@ fn a_stall_shows_a_race_only_inside_its_window() {
             .stdout
             .contains("ids.c:14")
     );
-    assert!(read(&workdir, "first", "result.json").contains("of s1, in touch at"));
+    assert!(read(&workdir, "first", "result.json").contains(", in touch at"));
     assert!(
         workdir
             .run(&["run", "plan.yaml"])

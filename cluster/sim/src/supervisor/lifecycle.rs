@@ -64,6 +64,7 @@ impl Machine {
             may_have_signal: true,
             polls: 0,
             idle_fd: None,
+            last_call: None,
 
             spins: 0,
             counted_at: None,

@@ -22,6 +22,7 @@ use super::net::Network;
 use super::project::Project;
 use super::recorder::Recorder;
 use super::stalls::Stalls;
+use crate::abi::arch::Registers;
 use crate::abi::tracee::{Frame, Tid};
 use crate::{GapKind, Options};
 
@@ -92,6 +93,8 @@ pub struct Thread {
     pub state: State,
     /// The intercepted call that has not been answered.
     pub pending: Option<Pending>,
+    /// The registers of its latest intercepted call.
+    pub last_call: Option<Registers>,
     /// Its entry in [`Machine::agenda`].
     pub alarm: Option<Nanos>,
     pub may_have_signal: bool,

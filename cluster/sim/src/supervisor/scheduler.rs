@@ -317,6 +317,7 @@ impl Machine {
                 format_args!("{node} {inner} {name}({a:#x}, {b:#x}, {c:#x}, {d:#x})"),
             );
         }
+        thread.last_call = Some(frame.registers);
         (thread.pending, thread.spins) = (Some(Pending::new(call, frame)), 0);
         if call.polls(thread.idle_fd) {
             self.count_poll(id);
@@ -353,7 +354,9 @@ impl Machine {
                     page.hold_for.swap(0, Relaxed),
                     page.hold_token.load(Relaxed),
                 );
-                arch::repeat_interrupted_call(tid);
+                if let Some(intercepted) = self.threads[id].last_call {
+                    arch::repeat_interrupted_call(tid, intercepted);
+                }
                 self.suspend(id, State::Held(token), Some(self.now + limit));
                 return 0;
             }

@@ -51,7 +51,7 @@ mod functions {
     use super::*;
 
     pub fn cpu_info(_: u64, _: u64, _: &str) -> String { String::new() }
-    pub fn repeat_interrupted_call(_: Tid) {}
+    pub fn repeat_interrupted_call(_: Tid, _: Registers) {}
     pub fn state_checksum(_: Tid) -> nix::Result<u32> { Err(nix::Error::ENOSYS) }
     pub fn can_step(_: Tid) -> bool { false }
     pub fn step(tid: Tid) -> Stop { tid.single_step(0) }

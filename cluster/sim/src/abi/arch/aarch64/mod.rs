@@ -126,22 +126,13 @@ impl Registers {
     }
 }
 
-pub fn repeat_interrupted_call(tid: Tid) {
-    let mut registers = tid.registers();
-    if *registers.result() as i64 != -i64::from(libc::EINTR)
-        || tid.read(registers.general.pc - 4) != Ok(SVC)
+pub fn repeat_interrupted_call(tid: Tid, intercepted: Registers) {
+    let general = tid.registers().general;
+    // The result has replaced the first argument.
+    if general.regs[0] as i64 == -i64::from(libc::EINTR)
+        && (general.pc, general.regs[8]) == (intercepted.general.pc, intercepted.general.regs[8])
     {
-        return;
-    }
-    // `/proc` shows the original x0 of a thread that seems to be in a call.
-    registers.call = registers.general.regs[8] as i32;
-    tid.set_register_set(NT_ARM_SYSTEM_CALL, &registers.call);
-    let call = tid.proc_file("syscall");
-    let first = (call.split(' ').nth(1))
-        .and_then(|text| u64::from_str_radix(text.strip_prefix("0x")?, 16).ok());
-    if let Some(first) = first {
-        *registers.argument(0) = first;
-        registers.rewound().write(tid);
+        intercepted.rewound().write(tid);
     }
 }
 

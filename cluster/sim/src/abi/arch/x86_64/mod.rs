@@ -127,8 +127,9 @@ impl Registers {
     }
 }
 
-/// At a signal-delivery stop, makes the thread repeat a call that has just failed with `EINTR`.
-pub fn repeat_interrupted_call(tid: Tid) {
+/// At a signal-delivery stop, makes the thread repeat a call that has just failed with `EINTR`. The registers are those of its last
+/// intercepted call.
+pub fn repeat_interrupted_call(tid: Tid, _intercepted: Registers) {
     let registers = tid.registers();
     if registers.call() >= 0 && registers.0.rax as i64 == -i64::from(libc::EINTR) {
         registers.rewound().write(tid);
