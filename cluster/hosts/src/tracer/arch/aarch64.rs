@@ -1,12 +1,12 @@
 //! aarch64. Before a signal-delivery stop, its kernel has already prepared the restart of an aborted call: the program counter is back
-//! at the `SVC`, and x0 is the first argument again. The restart code is hidden, so the tracer cannot change it.
+//! at the `SVC`, and x0 is the first argument again. The restart code is hidden, so the tracer cannot change it. A call that has
+//! failed with `EINTR` cannot be restarted at all, because its result has replaced that argument.
 
 use std::slice;
 
 use nix::libc::{self, c_int, c_long, user_regs_struct};
 
 use super::Abi;
-use crate::tracer::procfs::{Proc, field};
 use crate::tracer::ptrace::{Stop, Thread};
 use crate::tracer::seccomp::Syscall;
 use crate::tracer::time_page::CODE_AT;
@@ -23,7 +23,6 @@ pub const ABI: Abi = Abi {
     vdso_prefix: "__kernel_",
     vdso_functions: &["clock_gettime", "gettimeofday"],
     time_calls: &[libc::SYS_gettimeofday],
-    epoll_waits: &[libc::SYS_epoll_pwait],
     path_chowns: &[],
 };
 
@@ -214,23 +213,14 @@ pub enum Restart {
 }
 
 impl Restart {
-    pub fn begin(proc: &Proc, thread: Thread, signal: c_int) -> Option<Restart> {
-        let mut registers = Registers::of(thread).ok()?;
-        let (call, pc) = (registers.syscall(), registers.0.pc);
-        if call.is_uninterruptible() && ![0, libc::SIGSTOP].contains(&signal) && is_svc(thread, pc)
-        {
-            // The kernel queues a signal again if the thread resumes with it blocked.
-            return swap_mask(thread, u64::MAX).ok().map(Restart::Masked);
+    pub fn begin(thread: Thread, signal: c_int) -> Option<Restart> {
+        let registers = Registers::of(thread).ok()?;
+        let is_aborted = registers.syscall().is_uninterruptible() && is_svc(thread, registers.0.pc);
+        if !is_aborted || [0, libc::SIGSTOP].contains(&signal) {
+            return None;
         }
-        if *registers.result() as i64 == -i64::from(libc::EINTR)
-            && call.waits_forever()
-            && is_svc(thread, pc - 4)
-            && !will_run_handler(proc, thread, signal)
-        {
-            *registers.argument(0) = first_argument(proc, thread, call.number)?;
-            registers.rewind(thread).ok()?;
-        }
-        None
+        // The kernel queues a signal again if the thread resumes with it blocked.
+        swap_mask(thread, u64::MAX).ok().map(Restart::Masked)
     }
 
     pub fn advance(self, thread: Thread, stop: Stop) -> Option<Restart> {
@@ -247,25 +237,6 @@ impl Restart {
             _ => None,
         }
     }
-}
-
-/// Whether `signal`, or another that is pending and not blocked, has a handler.
-fn will_run_handler(proc: &Proc, thread: Thread, signal: c_int) -> bool {
-    let status = proc
-        .text(&format!("{}/status", thread.0))
-        .unwrap_or_default();
-    let set = |name| u64::from_str_radix(field(&status, name).unwrap_or_default(), 16).unwrap_or(0);
-    let delivered = if signal == 0 { 0 } else { 1 << (signal - 1) };
-    (delivered | (set("SigPnd") | set("ShdPnd")) & !set("SigBlk")) & set("SigCgt") != 0
-}
-
-/// The x0 with which a stopped thread made its last call. `/proc` shows it if the thread seems to be in that call still.
-fn first_argument(proc: &Proc, thread: Thread, call: c_long) -> Option<u64> {
-    thread
-        .set_register_set(NT_ARM_SYSTEM_CALL, &(call as c_int))
-        .ok()?;
-    let text = proc.text(&format!("{}/syscall", thread.0)).ok()?;
-    u64::from_str_radix(text.split(' ').nth(1)?.strip_prefix("0x")?, 16).ok()
 }
 
 /// Sets the signal mask of a stopped thread, and returns the previous one.
