@@ -28,20 +28,20 @@ pub const ABI: Abi = Abi {
 };
 
 #[derive(Clone, Copy)]
-pub enum Registers {}
+pub struct Registers(u64);
 
 #[rustfmt::skip]
 impl Registers {
     pub fn read(_: Tid) -> nix::Result<Registers> { Err(nix::Error::ENOSYS) }
-    pub fn write(&self, _: Tid) { match *self {} }
-    pub fn frame(&self) -> FrameRegisters { match *self {} }
-    pub fn set_pc(&mut self, _: u64) { match *self {} }
-    pub fn set_sp(&mut self, _: u64) { match *self {} }
-    pub fn call(&self) -> i64 { match *self {} }
-    pub fn set_call(&mut self, _: i64) { match *self {} }
-    pub fn argument(&mut self, _: usize) -> &mut u64 { match *self {} }
-    pub fn result(&mut self) -> &mut u64 { match *self {} }
-    pub fn rewound(self) -> Registers { match self {} }
+    pub fn write(&self, _: Tid) {}
+    pub fn frame(&self) -> FrameRegisters { unreachable!("no registers can be read") }
+    pub fn set_pc(&mut self, _: u64) {}
+    pub fn set_sp(&mut self, _: u64) {}
+    pub fn call(&self) -> i64 { 0 }
+    pub fn set_call(&mut self, _: i64) {}
+    pub fn argument(&mut self, _: usize) -> &mut u64 { &mut self.0 }
+    pub fn result(&mut self) -> &mut u64 { &mut self.0 }
+    pub fn rewound(self) -> Registers { self }
 }
 
 pub use functions::*;
