@@ -45,9 +45,6 @@ pub struct Checkout {
     pub link_texts: BTreeMap<PathBuf, PathBuf>,
 }
 
-/// Separates the model of a processor from the checksum of its features.
-const FEATURES: &str = " with features ";
-
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Platform {
     kernel: String,
@@ -55,7 +52,7 @@ pub struct Platform {
     processor: String,
     paxosctl: String,
     emulation: u32,
-    /// `None` in the releases that simulated only on x86-64. Their checksum of features depended on the kernel.
+    /// `None` in the releases that simulated only on x86-64. Their `processor` depended on the kernel, so it is not compared.
     #[serde(default)]
     architecture: Option<String>,
     #[serde(default = "page_size_of_x86_64")]
@@ -73,7 +70,7 @@ impl Platform {
         Platform {
             kernel: kernel.trim().to_owned(),
             processor: format!(
-                "{model}{FEATURES}{:08x}",
+                "{model} with features {:08x}",
                 crc32c::crc32c(features.as_bytes())
             ),
             paxosctl: env!("CARGO_PKG_VERSION").to_owned(),
@@ -102,10 +99,6 @@ impl Platform {
                 .unwrap_or("x86_64")
                 .to_owned()
         };
-        let processor = |platform: &Platform| match platform.processor.split_once(FEATURES) {
-            Some((model, _)) if saved.architecture.is_none() => model.to_owned(),
-            _ => platform.processor.clone(),
-        };
         let mut compare = |name: &str, remark: &str, value: &dyn Fn(&Platform) -> String| {
             let (old, new) = (value(saved), value(self));
             if old != new {
@@ -120,11 +113,12 @@ impl Platform {
         compare("the page size", "", &|platform| {
             format!("{} KiB", platform.page_size >> 10)
         });
-        compare(
-            "the processor",
-            "; programs choose code by its features",
-            &processor,
-        );
+        if saved.architecture.is_some() {
+            let remark = "; programs choose code by its features";
+            compare("the processor", remark, &|platform| {
+                platform.processor.clone()
+            });
+        }
         compare("the version of paxosctl", "", &|platform| {
             platform.paxosctl.clone()
         });

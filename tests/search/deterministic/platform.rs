@@ -82,11 +82,8 @@ fn a_diverged_replay_names_the_changes_of_the_platform() {
     simulate(&workdir, "first", &["plan.yaml"]);
     let saved: Json =
         serde_json::from_str(&read(&workdir, "first", "execution.json")).expect("JSON");
-    let model = saved["inputs"]["platform"]["processor"]
-        .as_str()
-        .and_then(|text| text.split(" with ").next());
     let earlier_release = serde_json::json!({
-        "emulation": 3, "architecture": null, "processor": format!("{} with features 0", model.expect("a model")),
+        "emulation": 3, "architecture": null, "processor": "Same with features 0",
     });
     for (index, (edits, named)) in [
         (
