@@ -82,6 +82,7 @@ everything() {
     done
     record own redis etcd syncs probe-dynamic probe-static
     replay own redis etcd syncs probe-dynamic probe-static
+    check held-call 0 "paxosctl run --sim --seed 1 plans/held.yaml"
     check differential 0 "PROGRAMS=0..100 differential --ignored" "test result: ok"
     check race-go 1 "paxosctl run --sim --seed 1 --no-shrink --coverage plans/race-go.yaml" \
         'main\.item\.render.*main\.go:[0-9]+.*main\.\(\*store\)\.read.*ServeHTTP'
