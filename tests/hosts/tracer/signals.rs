@@ -115,17 +115,9 @@ fn start_waiting(clocked: &mut ClockedHost, signal: c_int) -> Pid {
 fn waits_for_a_signal() {
     handle(crate::support::hosts::role_arg().parse().expect("a signal"));
     println!("waiting");
-    // SAFETY: the call takes no pointers.
-    let epoll = unsafe { libc::epoll_create1(0) };
-    loop {
-        // SAFETY: there is room for one event.
-        let waited = unsafe { libc::epoll_wait(epoll, &mut zeroed(), 1, -1) };
-        assert_eq!(Errno::result(waited), Err(Errno::EINTR));
-        // Only on x86-64 can the tracer restart a wait that an ignored signal has ended.
-        if cfg!(target_arch = "x86_64") || SIGNALS.load(Ordering::Relaxed) > 0 {
-            break;
-        }
-    }
+    // SAFETY: there is room for one event.
+    let waited = unsafe { libc::epoll_wait(libc::epoll_create1(0), &mut zeroed(), 1, -1) };
+    assert_eq!(Errno::result(waited), Err(Errno::EINTR));
     assert_eq!(SIGNALS.load(Ordering::Relaxed), 1);
 }
 

@@ -145,13 +145,14 @@ impl Tracer {
     fn handle_stops(&mut self) {
         while let Some((thread, stop)) = next_stop() {
             if stop == Stop::Exec {
-                self.tracees.stopped(thread.event_thread(), Stop::Exited);
+                self.tracees
+                    .stopped(&self.proc, thread.event_thread(), Stop::Exited);
                 self.unguarded.remove(&thread);
                 self.inject(thread);
             } else if stop == Stop::Clone {
                 self.tracees.adopt(&self.proc, thread.event_thread());
             }
-            self.tracees.stopped(thread, stop);
+            self.tracees.stopped(&self.proc, thread, stop);
         }
         for (notification, target) in std::mem::take(&mut self.debuggers) {
             match self.tracees.contains(target) {

@@ -39,6 +39,16 @@ impl Syscall {
             number => ABI.time_calls.contains(&number),
         }
     }
+
+    /// Whether Linux never restarts this call (see signal(7)), and it has no timeout that a restart would prolong.
+    pub fn waits_forever(&self) -> bool {
+        match self.number {
+            libc::SYS_semop => true,
+            libc::SYS_rt_sigtimedwait => self.args[2] == 0,
+            libc::SYS_epoll_pwait2 | libc::SYS_semtimedop => self.args[3] == 0,
+            number => ABI.epoll_waits.contains(&number) && (self.args[3] as libc::c_int) < 0,
+        }
+    }
 }
 
 /// `futex_wait` of Linux 6.7, which `libc` does not name.

@@ -140,7 +140,7 @@ impl Tracees {
     }
 
     /// Handles a stop, and resumes the thread or detaches from it.
-    pub fn stopped(&mut self, thread: Thread, stop: Stop) {
+    pub fn stopped(&mut self, proc: &Proc, thread: Thread, stop: Stop) {
         // An unknown thread was created by a guarded one.
         let mut tracee = self.0.remove(&thread).unwrap_or(Tracee {
             is_guarded: true,
@@ -151,7 +151,7 @@ impl Tracees {
         } else {
             0
         };
-        let restart = || Restart::begin(thread, signal).map_or(Phase::Idle, Phase::Aborted);
+        let restart = || Restart::begin(proc, thread, signal).map_or(Phase::Idle, Phase::Aborted);
         tracee.phase = match (stop, tracee.phase) {
             (Stop::Exited, _) => return,
             // `execve` resets the signal handlers.

@@ -1,12 +1,12 @@
 //! aarch64. Before a signal-delivery stop, its kernel has already prepared the restart of an aborted call: the program counter is back
-//! at the `SVC`, and x0 is the first argument again. The restart code is hidden, so the tracer cannot change it. A call that has
-//! failed with `EINTR` cannot be restarted at all, because its result has replaced that argument.
+//! at the `SVC`, and x0 is the first argument again. The restart code is hidden, so the tracer cannot change it.
 
 use std::slice;
 
 use nix::libc::{self, c_int, c_long, user_regs_struct};
 
 use super::Abi;
+use crate::tracer::procfs::{Proc, field};
 use crate::tracer::ptrace::{Stop, Thread};
 use crate::tracer::seccomp::Syscall;
 use crate::tracer::time_page::CODE_AT;
@@ -23,6 +23,7 @@ pub const ABI: Abi = Abi {
     vdso_prefix: "__kernel_",
     vdso_functions: &["clock_gettime", "gettimeofday"],
     time_calls: &[libc::SYS_gettimeofday],
+    epoll_waits: &[libc::SYS_epoll_pwait],
     path_chowns: &[],
 };
 
@@ -213,14 +214,23 @@ pub enum Restart {
 }
 
 impl Restart {
-    pub fn begin(thread: Thread, signal: c_int) -> Option<Restart> {
-        let registers = Registers::of(thread).ok()?;
-        let is_aborted = registers.syscall().is_uninterruptible() && is_svc(thread, registers.0.pc);
-        if !is_aborted || [0, libc::SIGSTOP].contains(&signal) {
-            return None;
+    pub fn begin(proc: &Proc, thread: Thread, signal: c_int) -> Option<Restart> {
+        let mut registers = Registers::of(thread).ok()?;
+        let (call, pc) = (registers.syscall(), registers.0.pc);
+        if call.is_uninterruptible() && ![0, libc::SIGSTOP].contains(&signal) && is_svc(thread, pc)
+        {
+            // The kernel queues a signal again if the thread resumes with it blocked.
+            return swap_mask(thread, u64::MAX).ok().map(Restart::Masked);
         }
-        // The kernel queues a signal again if the thread resumes with it blocked.
-        swap_mask(thread, u64::MAX).ok().map(Restart::Masked)
+        if *registers.result() as i64 == -i64::from(libc::EINTR)
+            && call.waits_forever()
+            && is_svc(thread, pc - 4)
+            && !will_run_handler(proc, thread, signal)
+        {
+            *registers.argument(0) = first_argument(thread)?;
+            registers.rewind(thread).ok()?;
+        }
+        None
     }
 
     pub fn advance(self, thread: Thread, stop: Stop) -> Option<Restart> {
@@ -237,6 +247,37 @@ impl Restart {
             _ => None,
         }
     }
+}
+
+/// Whether `signal`, or another that is pending and not blocked, has a handler.
+fn will_run_handler(proc: &Proc, thread: Thread, signal: c_int) -> bool {
+    let status = proc
+        .text(&format!("{}/status", thread.0))
+        .unwrap_or_default();
+    let set = |name| u64::from_str_radix(field(&status, name).unwrap_or_default(), 16).unwrap_or(0);
+    let delivered = if signal == 0 { 0 } else { 1 << (signal - 1) };
+    (delivered | (set("SigPnd") | set("ShdPnd")) & !set("SigBlk")) & set("SigCgt") != 0
+}
+
+/// The x0 with which a stopped thread made its last call. The kernel keeps it, but reports it only for a seccomp stop, which it
+/// recognizes by the `si_code`. Marking the thread as inside the call would overwrite it, since Linux commit 88b839ce497c.
+fn first_argument(thread: Thread) -> Option<u64> {
+    const SI_CODE: usize = 2;
+    /// The word of `struct ptrace_syscall_info` that holds the first argument.
+    const FIRST_ARGUMENT: usize = 4;
+    let access = |request, info: &mut [c_int; 32]| {
+        let address = std::ptr::from_mut(info).expose_provenance();
+        thread.request(request, 0, address).ok()
+    };
+    let (mut real, mut call) = ([0; 32], [0_u64; FIRST_ARGUMENT + 1]);
+    access(libc::PTRACE_GETSIGINFO, &mut real)?;
+    let mut seccomp = real;
+    seccomp[SI_CODE] = libc::SIGTRAP | libc::PTRACE_EVENT_SECCOMP << 8;
+    access(libc::PTRACE_SETSIGINFO, &mut seccomp)?;
+    let (size, address) = (size_of_val(&call), (&raw mut call).expose_provenance());
+    let _ = thread.request(libc::PTRACE_GET_SYSCALL_INFO, size, address);
+    access(libc::PTRACE_SETSIGINFO, &mut real)?;
+    (call[0] as u8 == libc::PTRACE_SYSCALL_INFO_SECCOMP).then_some(call[FIRST_ARGUMENT])
 }
 
 /// Sets the signal mask of a stopped thread, and returns the previous one.

@@ -25,6 +25,8 @@ pub struct Abi {
     pub vdso_functions: &'static [&'static str],
     /// The calls that read the time, apart from `clock_gettime`.
     pub time_calls: &'static [c_long],
+    /// The variants of `epoll_wait` whose fourth argument is a timeout in milliseconds.
+    pub epoll_waits: &'static [c_long],
     /// The variants of `chown` that take only a path.
     pub path_chowns: &'static [c_long],
 }

@@ -4,6 +4,7 @@ use nix::errno::Errno;
 use nix::libc::c_int;
 
 use super::Abi;
+use crate::tracer::procfs::Proc;
 use crate::tracer::ptrace::{Stop, Thread};
 use crate::tracer::seccomp::Syscall;
 
@@ -14,6 +15,7 @@ pub const ABI: Abi = Abi {
     vdso_prefix: "",
     vdso_functions: &[],
     time_calls: &[],
+    epoll_waits: &[],
     path_chowns: &[],
 };
 
@@ -47,6 +49,6 @@ pub enum Restart {}
 
 #[rustfmt::skip]
 impl Restart {
-    pub fn begin(_: Thread, _: c_int) -> Option<Restart> { None }
+    pub fn begin(_: &Proc, _: Thread, _: c_int) -> Option<Restart> { None }
     pub fn advance(self, _: Thread, _: Stop) -> Option<Restart> { match self {} }
 }

@@ -5,6 +5,7 @@ use std::slice;
 use nix::libc::{self, c_int, c_long, user_regs_struct};
 
 use super::Abi;
+use crate::tracer::procfs::Proc;
 use crate::tracer::ptrace::{Stop, Thread};
 use crate::tracer::seccomp::Syscall;
 use crate::tracer::time_page::CODE_AT;
@@ -20,6 +21,7 @@ pub const ABI: Abi = Abi {
     vdso_prefix: "__vdso_",
     vdso_functions: &["clock_gettime", "gettimeofday", "time"],
     time_calls: &[libc::SYS_gettimeofday, libc::SYS_time],
+    epoll_waits: &[libc::SYS_epoll_wait, libc::SYS_epoll_pwait],
     path_chowns: &[libc::SYS_chown, libc::SYS_lchown],
 };
 
@@ -238,12 +240,12 @@ pub enum Restart {}
 impl Restart {
     /// Lets a call restart that was aborted only because it is intercepted, or because its thread is traced. The thread has
     /// stopped for a signal, or with the signal 0 for an interruption. The latter takes no further stop.
-    pub fn begin(thread: Thread, _: c_int) -> Option<Restart> {
+    pub fn begin(_: &Proc, thread: Thread, _: c_int) -> Option<Restart> {
         let mut registers = Registers::of(thread).ok()?;
         let call = registers.syscall();
         let code = match (registers.0.rax as i64).wrapping_neg() {
             ERESTARTSYS if call.is_uninterruptible() => ERESTARTNOINTR,
-            error if error == i64::from(libc::EINTR) && waits_forever(&call) => ERESTARTNOHAND,
+            error if error == i64::from(libc::EINTR) && call.waits_forever() => ERESTARTNOHAND,
             _ => return None,
         };
         registers.0.rax = -code as u64;
@@ -255,16 +257,5 @@ impl Restart {
     /// Handles the thread's next stop. `None` ends the restart.
     pub fn advance(self, _: Thread, _: Stop) -> Option<Restart> {
         match self {}
-    }
-}
-
-/// Whether Linux never restarts this call (see signal(7)), and it has no timeout that a restart would prolong.
-fn waits_forever(call: &Syscall) -> bool {
-    match call.number {
-        libc::SYS_semop => true,
-        libc::SYS_rt_sigtimedwait => call.args[2] == 0,
-        libc::SYS_epoll_pwait2 | libc::SYS_semtimedop => call.args[3] == 0,
-        libc::SYS_epoll_wait | libc::SYS_epoll_pwait => (call.args[3] as c_int) < 0,
-        _ => false,
     }
 }
