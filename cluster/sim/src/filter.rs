@@ -52,11 +52,15 @@ const OPTIONAL: &[Sysno] = &[
 /// treated like [`OPTIONAL`].
 const NEWER_CALLS: std::ops::Range<u32> = 448..1024;
 /// The first option of `prctl` that is newer than that kernel.
-const NEWER_PRCTL: u32 = 63;
+const NEWER_PRCTL: i32 = 63;
+/// The first advice of `madvise`, and the flags of `memfd_create`, that are newer.
+const NEWER_ADVICE: i32 = 24;
+const NEWER_MEMFD_FLAGS: i32 = (libc::MFD_NOEXEC_SEAL | libc::MFD_EXEC) as i32;
 
 const ALLOW: u32 = libc::SECCOMP_RET_ALLOW;
 const INTERCEPT: u32 = libc::SECCOMP_RET_TRACE;
 const REFUSE: u32 = libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32;
+const INVALID: u32 = libc::SECCOMP_RET_ERRNO | libc::EINVAL as u32;
 
 /// A test of 32 bits of `struct seccomp_data`.
 #[derive(Clone, Copy)]
@@ -125,7 +129,9 @@ const RULES: &[(Sysno, &[Test], u32)] = &[
     (rt_sigaction, &[is(0, libc::SIGSEGV)], INTERCEPT),
     (rt_sigaction, &[is(0, libc::SIGCHLD)], INTERCEPT),
     (rt_sigaction, &[is(0, libc::SIGTRAP)], INTERCEPT),
-    (prctl, &[test(0, BPF_JGE, NEWER_PRCTL as i32)], libc::SECCOMP_RET_ERRNO | libc::EINVAL as u32),
+    (prctl, &[test(0, BPF_JGE, NEWER_PRCTL)], INVALID),
+    (madvise, &[test(2, BPF_JGE, NEWER_ADVICE)], INVALID),
+    (memfd_create, &[has(1, NEWER_MEMFD_FLAGS)], INVALID),
 ];
 
 /// Listed only so that the filter ends early.

@@ -9,8 +9,22 @@ use crate::abi::tracee::field;
 
 /// The cause and the remedy, if this kernel or processor cannot simulate.
 pub fn obstacle() -> Option<String> {
-    let name = nix::sys::utsname::uname().ok()?;
-    obstacle_of(ABI.min_kernel, &name.release().to_string_lossy())
+    obstacle_of(ABI.min_kernel, &release())
+}
+
+fn release() -> String {
+    let names = nix::sys::utsname::uname().expect("the kernel has a name");
+    names.release().to_string_lossy().into_owned()
+}
+
+pub(crate) fn is_kernel_before(version: [u32; 2]) -> bool {
+    is_before(&release(), version)
+}
+
+fn is_before(release: &str, version: [u32; 2]) -> bool {
+    let numbers = release.split(|character: char| !character.is_ascii_digit());
+    let numbers = numbers.map_while(|number| number.parse::<u32>().ok());
+    numbers.take(2).lt(version)
 }
 
 fn obstacle_of(min_kernel: Option<[u32; 2]>, release: &str) -> Option<String> {
@@ -20,9 +34,7 @@ fn obstacle_of(min_kernel: Option<[u32; 2]>, release: &str) -> Option<String> {
             "--sim needs an x86-64 or aarch64 processor, and this one is {architecture}; omit --sim"
         ));
     };
-    let numbers = release.split(|character: char| !character.is_ascii_digit());
-    let version = numbers.map_while(|number| number.parse::<u32>().ok());
-    version.take(2).lt(needed).then(|| {
+    is_before(release, needed).then(|| {
         format!(
             "--sim needs Linux {major}.{minor} or later on {architecture}, and this kernel is {release}; \
              upgrade the kernel, or omit --sim"

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <sys/auxv.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
@@ -60,6 +61,10 @@ int main(int count, char **arguments, char **environment) {
     printf("stack %p, heap %p, code %p, large %p\n", (void *)&names, malloc(1), (void *)main, (void *)first);
     printf("direct I/O: %d\n", open("direct", O_CREAT | O_EXCL | O_WRONLY | O_DIRECT, 0600) >= 0);
     printf("unlisted: %d %d\n", access("/proc/sys/kernel/tainted", F_OK), access("/sys/module", F_OK));
+    printf("newer advice: %d\n", madvise(first, 65536, 102));
+    struct rlimit processes;
+    getrlimit(RLIMIT_NPROC, &processes);
+    printf("processes: %lu\n", processes.rlim_cur);
     print_dump("links", RTM_GETLINK);
     print_dump("addresses", RTM_GETADDR);
     print_dump("routes", RTM_GETROUTE);

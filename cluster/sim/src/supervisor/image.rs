@@ -181,6 +181,14 @@ impl Start {
     }
 
     fn map_page_and_vdso(&self, descriptors: &Descriptors) -> io::Result<Mapping> {
+        let covers = |region: &Region| {
+            region.addresses.start < KERNEL_VDSO && ADDRESS < region.addresses.end
+        };
+        if self.regions.iter().any(covers) {
+            return Err(io::Error::other(format!(
+                "its static data covers the address {ADDRESS:#x}, which the simulation needs; link it with -pie"
+            )));
+        }
         let (tid, first) = (self.tid, self.registers.frame());
         let original = tid.read_all::<u8>(first.pc, ABI.syscall.len())?;
         tid.patch(first.pc, ABI.syscall)?;

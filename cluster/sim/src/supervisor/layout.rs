@@ -8,8 +8,9 @@ use std::ops::Range;
 use crate::abi::tracee::Tid;
 use crate::abi::{page, vdso};
 
-/// The distance between the end of the stack and the large mappings. It leaves room for the stack and the small ones.
-const LARGE_MAPPINGS_BELOW: u64 = 4 << 30;
+/// The distance between the end of the stack and the large mappings. It leaves room for the stack and the small ones. On aarch64,
+/// ThreadSanitizer accepts mappings only in the top 4 GiB.
+const LARGE_MAPPINGS_BELOW: u64 = 1 << 30;
 /// The address to which the kernel's own vDSO is moved. On aarch64, signal handlers still return through it.
 pub const KERNEL_VDSO: u64 = vdso::ADDRESS + page::MAPPING_BYTES;
 const STACK: &str = "[stack]";
@@ -123,7 +124,7 @@ mod tests {
         let regions = Region::parse(
             "700000000-7ff000000 rw-p 00000000 00:00 0 \n\
              7ff400000-7ffd00000 r-xp 00000000 fe:00 12     /lib/with space.so\n\
-             8fffe0000-900000000 rw-p 00000000 00:00 0      [stack]\n",
+             83ffe0000-840000000 rw-p 00000000 00:00 0      [stack]\n",
         );
         assert_eq!(regions[1].name, "/lib/with space.so");
         assert_eq!(regions[1].file, [libc::makedev(0xfe, 0), 12]);

@@ -41,9 +41,10 @@ use crate::abi::tracee::{self, Stop, Tid};
 use crate::{Options, PRIVATE_DIR, Summary, kernel_files, platform};
 use machine::Machine;
 
-/// Limits of all programs, which size their tables and place their mappings by them.
+/// Limits of all programs, which size their tables and place their mappings by them. They cannot exceed the machine's, of which
+/// the first two depend on its memory.
 const LIMITS: [(Resource, u64); 6] = [
-    (Resource::RLIMIT_NPROC, 16_384),
+    (Resource::RLIMIT_NPROC, 4096),
     (Resource::RLIMIT_SIGPENDING, 4096),
     (Resource::RLIMIT_MEMLOCK, 8 << 20),
     (Resource::RLIMIT_NOFILE, 4096),

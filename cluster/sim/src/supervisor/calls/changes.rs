@@ -6,6 +6,7 @@ use nix::errno::Errno;
 use super::file_times::{Change, Identity, Timestamp};
 use super::{Answer, Call, Outcome, SUCCESS};
 use crate::abi::sysno::Sysno::*;
+use crate::platform;
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::layout::Region;
 use crate::supervisor::machine::Machine;
@@ -53,6 +54,14 @@ impl Target {
             ..self
         }
     }
+}
+
+/// Whether a call sets an extended attribute in the `user` namespace, and this kernel's tmpfs has none.
+fn sets_missing_attribute(call: &Call) -> bool {
+    let name = || call.tid.read_string(call.args[1]).unwrap_or_default();
+    matches!(call.name, setxattr | lsetxattr | fsetxattr)
+        && name().starts_with(b"user.")
+        && platform::is_kernel_before([6, 6])
 }
 
 impl Machine {
@@ -269,7 +278,12 @@ impl Machine {
             fchownat => Target::at(call, 0).with(call.int(4)),
             _ => Target::fd(call.args[0]),
         };
-        self.execute(call, call.name, &[])?;
+        match self.execute(call, call.name, &[]) {
+            Err(errno @ Errno::EOPNOTSUPP) if sets_missing_attribute(call) => {
+                return self.unmodelled(call, "user xattrs before Linux 6.6", errno);
+            }
+            result => result?,
+        };
         self.touch_target(call, target, Change::Attributes);
         SUCCESS
     }
