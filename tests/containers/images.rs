@@ -254,6 +254,21 @@ fn disk_and_clock_faults_apply_to_images_and_volumes() {
     assert!((36_000..39_000).contains(&(now() - before)));
 }
 
+#[apply(slow!)]
+fn a_replay_that_must_unpack_its_image_is_identical() {
+    let fixture = Fixture::new();
+    fixture.image("kv.tar", &TestImage::busybox());
+    fixture.write_description(
+        "{image: ./kv.tar, start: 'httpd -f -p 6379', ready: {tcp: 6379}, needs_operator: true}",
+    );
+    let plan = "version: 1\nsystem: kv.yaml\ncluster: {servers: 1}\nfaults: [{at: 0s, for: 10ms, pause: s1}]";
+    fixture.workdir.write_file("plan.yaml", plan);
+    fixture.run(&["run", "--sim", "plan.yaml", "--out", "first"]);
+    fixture.remove_as_user("cache");
+    let replay = fixture.run(&["run", "--sim", "first"]).stdout;
+    assert!(replay.contains("the replay is identical"), "{replay}");
+}
+
 #[apply(costly!)]
 fn run_detects_power_loss_and_pins_the_digest() {
     let fixture = Fixture::new();

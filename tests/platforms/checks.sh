@@ -3,7 +3,7 @@
 
 PATH=/usr/local/bin:/home/user/bin:/usr/bin:/usr/sbin:/usr/lib/jvm/default-java/bin
 export PATH HOME=/home/user LANG=C.UTF-8
-RECORDED="redis etcd python java probe-dynamic probe-static probe-static-pie"
+RECORDED="redis etcd python java image probe-dynamic probe-static probe-static-pie"
 mkdir -p runs logs
 chown -R user:user .
 

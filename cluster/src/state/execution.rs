@@ -36,6 +36,9 @@ pub struct Execution {
     /// The saved run's `plan.project.json`, which a replay passes on.
     #[serde(skip)]
     pub project: Option<Project>,
+    /// The directory from which it was loaded.
+    #[serde(skip)]
+    pub dir: Option<RunDir>,
 }
 
 fn path(dir: &RunDir) -> PathBuf {
@@ -56,6 +59,7 @@ impl Execution {
             inputs: None,
             masked_files: BTreeMap::new(),
             project: None,
+            dir: None,
         }
     }
 
@@ -73,6 +77,7 @@ impl Execution {
             Ok(execution) if execution.version == VERSION => {
                 return Ok(Some(Execution {
                     project: Project::load(dir.path()),
+                    dir: Some(dir.clone()),
                     ..execution
                 }));
             }

@@ -23,7 +23,7 @@ pub use manual_faults::{
     ActiveFaults, ActiveHostFault, ActiveLinkFault, ExternalSystem, FaultRecord, RawFault,
     RecordHeader, kill_healers,
 };
-pub use run_dir::{MESSAGES_FILE, RunDir, RunLocation};
+pub use run_dir::{MESSAGES_FILE, NODES_DIR, RunDir, RunLocation};
 pub use secret::{SECRET_FILE, SECRET_FLAG, SecretError, load_or_create_secret, read_secret};
 
 use std::path::PathBuf;

@@ -17,6 +17,8 @@ use crate::program::private_fs;
 /// The log of messages between nodes, next to the nodes' directories.
 pub const MESSAGES_FILE: &str = "messages.jsonl";
 
+/// The directory of a run that holds one directory per node.
+pub const NODES_DIR: &str = "nodes";
 /// Symlink to the latest run.
 const LATEST_LINK: &str = "latest";
 
@@ -187,7 +189,7 @@ impl RunDir {
 
     /// Parent of the nodes' directories.
     pub fn nodes(&self) -> PathBuf {
-        self.path.join("nodes")
+        self.path.join(NODES_DIR)
     }
 
     /// # Errors

@@ -42,6 +42,7 @@ fn programs_see_a_fixed_kernel_and_replay_however_they_are_linked() {
             "adjacent: 1",
             "direct I/O: 1",
             "unlisted: -1 -1",
+            "newer advice: -1",
             "links: 208 bytes",
             "eth0 has family 2",
             "somaxconn:\n4096",
@@ -164,22 +165,25 @@ fn a_forbidden_ptrace_is_named_before_the_run() {
     // The plan has a clock fault.
     let workdir = ticking_plan("{at: 0s, for: 1ms, pause: s1}", "");
     let own = env::current_exe().expect("this program");
-    for mode in ["", "--sim"] {
+    simulate(&workdir, "first", &["plan.yaml"]);
+    for arguments in ["plan.yaml", "--sim plan.yaml", "--sim first"] {
         let output = workdir
             .shell(&format!(
                 "'{}' {ROLE_FLAG} without_ptrace 2>&1",
                 own.display()
             ))
-            .env(
-                "COMMAND",
-                format!("paxosctl run plan.yaml --report=json {mode}"),
-            )
+            .env("COMMAND", format!("paxosctl run --report=json {arguments}"))
             .output()
             .expect("a shell");
         let text = String::from_utf8_lossy(&output.stdout);
         assert_eq!(output.status.code(), Some(3), "{text}");
         assert!(
             text.contains("needs ptrace") && text.contains("seccomp=unconfined"),
+            "{text}"
+        );
+        assert!(!text.contains("diverged"), "{text}");
+        assert!(
+            text.contains(&format!("paxosctl run {arguments}")),
             "{text}"
         );
     }

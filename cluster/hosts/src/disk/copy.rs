@@ -17,7 +17,7 @@ use nix::unistd::{Whence, lseek};
 use super::xattr;
 
 /// Copies a file or a directory to `to`, which must not exist unless both are directories.
-pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
+pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     copy_entry(from, to, &mut BTreeMap::new())
 }
 

@@ -19,7 +19,7 @@ use nix::unistd::{ForkResult, Gid, Uid, chroot, fork, pause, setgid, setgroups, 
 use super::files::{copy, copy_except, create_in, remove_if_exists, resolve_in};
 use super::users::User;
 use super::{Access, ImageRole, Mount, RootSetup, etc};
-use crate::disk::set_extra;
+use crate::disk::{copy_exactly, set_extra};
 use crate::error::{SetupFailure, SetupStep};
 use crate::sandbox::mounts::{bind, mount_tmpfs};
 use crate::sandbox::uid_map::{image_id_map, to_host_id};
@@ -215,7 +215,8 @@ fn mount_overlay(root: &RootSetup) -> io::Result<bool> {
         }
         let part = root.layer.join("part");
         let _ = fs::remove_dir_all(&part);
-        copy(&root.lower, &part, false)?;
+        // Programs compare times with those in their caches, and only a later time marks a file as written.
+        copy_exactly(&root.lower, &part)?;
         fs::rename(&part, &whole)?;
     }
     let flags = MsFlags::MS_BIND;

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use std::path::{Path, PathBuf};
+
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::{Description, Mount, MountMode};
 use paxosctl_hosts::image::Image;
@@ -46,6 +48,22 @@ pub fn pin_images(plan: &mut Plan, pinned: &[String]) -> Result<(), Failure> {
         *name = format!("{}@{}", without_digest(name), images[name].digest);
     }
     Ok(())
+}
+
+/// Fetches the pinned images of a saved plan. `locate` finds the directory of its description on this machine.
+///
+/// # Errors
+/// An image cannot be fetched.
+pub(crate) fn fetch_images(
+    plan: &Plan,
+    locate: impl FnOnce(&Path) -> PathBuf,
+) -> Result<(), Failure> {
+    let Some(mut description) = plan.system.description().cloned() else {
+        return Ok(());
+    };
+    description.here = locate(&description.here);
+    let mut names = description.images().into_iter();
+    names.try_for_each(|name| local::get(&name, &description).map(drop))
 }
 
 /// Checks that every `--image` is used by one of these plans.

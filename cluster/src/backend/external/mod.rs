@@ -65,9 +65,10 @@ pub use super::common::programs::{
     find_program, is_installed, is_program, missing_programs, search_path,
 };
 pub(crate) use file_operations::file_operations;
+pub(crate) use image::fetch_images;
 pub use image::{check_pinned, pin_images};
 pub use malformed_log::MALFORMED_PREFIX;
-pub(crate) use node_map::OWN_SERVER;
+pub(crate) use node_map::{OWN_SERVER, is_layer};
 pub use node_map::{remove_data, restore_data};
 pub(crate) use published_ports::{PublishRequest, PublishTarget};
 pub use smoke_test::{Death, SmokeCluster};

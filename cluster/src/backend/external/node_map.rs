@@ -63,6 +63,11 @@ pub fn remove_data(plan: &Plan, nodes: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
+/// Whether `path` is the directory below `nodes` that holds a node's changes to its image.
+pub(crate) fn is_layer(nodes: &Path, path: &Path) -> bool {
+    path.ends_with(LAYER) && path.ancestors().nth(2) == Some(nodes)
+}
+
 /// Copies `from`, which has one directory per server, into the servers' data directories below `nodes`.
 ///
 /// # Errors

@@ -11,8 +11,13 @@ use nix::unistd::{Whence, lseek};
 /// The smallest page size, and thus a divisor of the offset of every hole.
 const BLOCK_BYTES: usize = 4096;
 
-/// Returns a checksum of the names, modes and contents. Sockets, FIFOs and devices are left out.
-pub(super) fn copy_contents(from: &Path, to: &Path) -> io::Result<u32> {
+/// Returns a checksum of the names, modes and contents. Sockets, FIFOs and devices are left out. A directory for which
+/// `is_unsummed` holds is only copied.
+pub(super) fn copy_contents(
+    from: &Path,
+    to: &Path,
+    is_unsummed: &dyn Fn(&Path) -> bool,
+) -> io::Result<u32> {
     let mut total = 0_u32;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
@@ -22,7 +27,10 @@ pub(super) fn copy_contents(from: &Path, to: &Path) -> io::Result<u32> {
         if found.is_dir() {
             fs::create_dir_all(&to)?;
             fs::set_permissions(&to, Permissions::from_mode(mode | 0o700))?;
-            sum = copy_contents(&from, &to)?;
+            sum = copy_contents(&from, &to, is_unsummed)?;
+            if is_unsummed(&from) {
+                continue;
+            }
         } else if found.is_file() {
             let copy = File::create(&to)?;
             copy.set_permissions(Permissions::from_mode(mode))?;
@@ -73,7 +81,7 @@ mod tests {
             log.set_len(4 << 20)?;
             log.write_all_at(&vec![0; written_zeros], 0)?;
             log.write_all_at(b"entry", offset)?;
-            let sum = copy_contents(from.path(), to.path())?;
+            let sum = copy_contents(from.path(), to.path(), &|_| false)?;
             assert!(fs::read(to.path().join("log"))? == fs::read(from.path().join("log"))?);
             io::Result::Ok(sum)
         };

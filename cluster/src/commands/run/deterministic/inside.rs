@@ -13,12 +13,12 @@ use paxosctl_engine::under_test::Backend;
 use paxosctl_sim::{Options, Summary, Supervisor, guest};
 
 use super::{Job, Message, export, save};
-use crate::program::backend::external::{ExternalBackend, InitialData};
+use crate::program::backend::external::{self, ExternalBackend, InitialData};
 use crate::program::backend::maelstrom::MaelstromBackend;
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
 use crate::program::private_fs;
-use crate::program::state::{RunDir, RunLocation};
+use crate::program::state::{NODES_DIR, RunDir, RunLocation};
 
 /// Hidden first arguments.
 pub(super) const SUPERVISOR: &str = "simulation-supervisor";
@@ -103,7 +103,10 @@ fn supervise(dir: &Path) -> io::Result<Summary> {
     });
     if Path::new(RUN_DIR).exists() {
         let outside = PathBuf::from(format!("/proc/self/fd/{}", dir.as_raw_fd()));
-        let files = export::copy_contents(Path::new(RUN_DIR), &outside)
+        // Depending on the kernel, a layer holds the changes to an image or a copy of it.
+        let nodes = Path::new(RUN_DIR).join(NODES_DIR);
+        let is_layer = |path: &Path| external::is_layer(&nodes, path);
+        let files = export::copy_contents(Path::new(RUN_DIR), &outside, &is_layer)
             .map_err(context("save its files"))?;
         // This covers what was written without a system call.
         summary.digest ^= u64::from(files);

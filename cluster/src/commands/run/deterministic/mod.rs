@@ -140,6 +140,7 @@ impl DeterministicRun<'_> {
         display: &mut RunProgress,
     ) -> Result<CheckedRun, Failure> {
         let (plan, seed) = (self.plan, self.seed);
+        let job = self.job(None)?;
         let dir = save::create_run_dir(place, plan, seed)?;
         display.message(&format!(
             "plan `{}`, seed {seed}: simulating {}",
@@ -159,7 +160,6 @@ impl DeterministicRun<'_> {
         }
         let (mut recorded, mut summary) =
             (Err("the simulation ended unexpectedly".to_owned()), None);
-        let job = self.job(None);
         if let Some(project) = self.original.and_then(|it| it.project.as_ref()) {
             save::save_project(&dir, project)?;
         }
@@ -188,9 +188,27 @@ impl DeterministicRun<'_> {
         }
         let reached = std::mem::take(&mut execution.summary.coverage);
         execution.was_interrupted = self.interrupt.is_set();
+        if let Some(failure) = &execution.summary.failure {
+            recorded = Err(format!(
+                "the simulation failed: {failure}; without --sim, the plan may still run"
+            ));
+            // Nothing vouches for this history, so `check` must not find it.
+            let _ = fs::remove_file(dir.history());
+        }
+        let needs_hosts = execution.summary.failure.is_some() || plan.system.maelstrom().is_none();
+        // Inside its namespaces, the simulation cannot tell what this machine lacks.
+        let problem = (recorded.is_err() && needs_hosts)
+            .then(|| super::machine::problem(plan.needs_disks(), false))
+            .flatten();
+        if let Some(problem) = &problem {
+            recorded = Err(problem.to_string());
+        }
+        let is_refused = problem.is_some()
+            || (execution.summary.failure.is_some() && execution.summary.calls == 0);
+        let is_comparable = !is_refused && !execution.was_interrupted;
         execution.replay = self
             .original
-            .filter(|original| !original.was_interrupted && !execution.was_interrupted)
+            .filter(|original| is_comparable && !original.was_interrupted)
             .map(|original| {
                 job.surroundings.explain(
                     execution.compare(original),
@@ -200,19 +218,6 @@ impl DeterministicRun<'_> {
             });
         execution.inputs = Some(job.surroundings.inputs(plan, &execution.summary));
         execution.save(&dir)?;
-        if let Some(failure) = &execution.summary.failure {
-            recorded = Err(format!("the simulation failed: {failure}; omit --sim"));
-            // Nothing vouches for this history, so `check` must not find it.
-            let _ = fs::remove_file(dir.history());
-        }
-        let needs_hosts = execution.summary.failure.is_some() || plan.system.maelstrom().is_none();
-        // Inside its namespaces, the simulation cannot tell what this machine lacks.
-        if recorded.is_err()
-            && needs_hosts
-            && let Some(problem) = super::machine::problem(plan.needs_disks(), false)
-        {
-            recorded = Err(problem.to_string());
-        }
         let mut checked = match &recorded {
             Ok(_) => check_run::saved_run(&dir, plan)?,
             Err(reason) => self.could_not_run(
@@ -226,9 +231,14 @@ impl DeterministicRun<'_> {
             CoverageUse::Report => report_coverage(&mut checked, &dir)?,
             CoverageUse::None | CoverageUse::Search(_) => {}
         }
-        if self.original.is_some() {
+        if let Some(original) = self.original {
+            let repeated = if is_refused {
+                original.dir.as_ref()
+            } else {
+                None
+            };
             // The plan's recorded path may lead to another checkout.
-            checked.result.command = Execution::replay_command(&dir);
+            checked.result.command = Execution::replay_command(repeated.unwrap_or(&dir));
         }
         if checked.result.passed() && plan.system.description().is_some() {
             // A replay makes the data again.
@@ -237,8 +247,13 @@ impl DeterministicRun<'_> {
         save::finish(&dir, checked, recorded.unwrap_or_default())
     }
 
-    fn job(&self, stop_at: Option<Duration>) -> Job {
-        Job {
+    fn job(&self, stop_at: Option<Duration>) -> Result<Job, Failure> {
+        let surroundings = Surroundings::new(self.plan, self.original);
+        if self.original.is_some() {
+            // A simulation has no network, and unpacking an image would change its execution.
+            external::fetch_images(self.plan, |here| surroundings.real(here))?;
+        }
+        Ok(Job {
             plan: self.plan.clone(),
             seed: self.seed,
             epoch: (self.original)
@@ -249,9 +264,9 @@ impl DeterministicRun<'_> {
                 CoverageUse::Report => Some(CoverageOptions::default()),
                 CoverageUse::Search(options) => Some(options.clone()),
             },
-            surroundings: Surroundings::new(self.plan, self.original),
+            surroundings,
             stop_at,
-        }
+        })
     }
 
     fn could_not_run(&self, reason: String, execution: Execution) -> CheckedRun {

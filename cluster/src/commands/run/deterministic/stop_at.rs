@@ -43,7 +43,7 @@ pub(in crate::program::commands) fn run(
         coverage: super::CoverageUse::None,
         interrupt: &interrupt,
     };
-    let (job, at) = (run.job(Some(at)), time(micros(at)));
+    let (job, at) = (run.job(Some(at))?, time(micros(at)));
     let dir = save::create_run_dir(&request.index, &plan, run.seed)?;
     note(&format!(
         "plan `{}`, seed {}: simulating until {at}",

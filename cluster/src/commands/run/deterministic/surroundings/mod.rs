@@ -163,7 +163,7 @@ impl Surroundings {
     }
 
     /// The file that the simulation will see at this path.
-    fn real(&self, recorded: &Path) -> PathBuf {
+    pub fn real(&self, recorded: &Path) -> PathBuf {
         let recorded = &self.locate(recorded).unwrap_or(recorded.to_owned());
         let bound = self
             .placements
