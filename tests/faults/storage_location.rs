@@ -152,7 +152,23 @@ fn data_in_the_layer_makes_disk_faults_inconclusive() {
 fn data_in_a_shared_mount_makes_a_power_loss_inconclusive() {
     let keys = format!("command: {REDIS} --dir /store, volumes: [\"store:/store\"]");
     let backup = "backup: {image: ./redis.tar, command: \"true\", volumes: [\"store:/store:ro\"]}";
-    Site::compose(&keys, backup, POWER_OFF).expect(&["run"], INCONCLUSIVE, "data in /store");
+    for command in [&["run"][..], &["run", "--sim"]] {
+        Site::compose(&keys, backup, POWER_OFF).expect(command, INCONCLUSIVE, "data in /store");
+    }
+}
+
+/// The entry point writes a configuration, and the file `slot` never changes its size.
+#[apply(slow!)]
+fn a_simulation_tells_data_in_the_layer_from_what_the_startup_wrote() {
+    let rewrite = "(while :; do cat /slot; date +%s > /slot; sleep 0.1; done) &";
+    for (background, code, text) in [
+        ("", PASS, "power_off s1"),
+        (rewrite, INCONCLUSIVE, "data in / (slot),"),
+    ] {
+        let script = format!("echo 'save 1 1' > /kv.conf; {background} exec {REDIS}");
+        let site = Site::compose(&format!("command: [sh, -c, \"{script}\"]"), "", POWER_OFF);
+        site.expect(&["run", "--sim"], code, text);
+    }
 }
 
 #[apply(costly!)]

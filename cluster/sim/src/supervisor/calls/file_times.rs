@@ -44,6 +44,11 @@ pub struct FileTimes {
     pub(super) run_device: u64,
     /// The kernel reuses the device numbers of a dead node's mounts, so those count only with their node.
     times: BTreeMap<(Identity, NodeId), Times>,
+    /// The keys of the files that subjects changed through an overlay, by their inode number in its upper directory. The harness
+    /// looks for data there.
+    upper_files: BTreeMap<u64, (Identity, NodeId)>,
+    /// The results of [`Machine::is_layer`], by node and device.
+    layers: BTreeMap<(NodeId, u64), bool>,
 }
 
 impl FileTimes {
@@ -53,6 +58,8 @@ impl FileTimes {
                 .min([private_dir.st_atime, private_dir.st_atime_nsec]),
             run_device: private_dir.st_dev,
             times: BTreeMap::new(),
+            upper_files: BTreeMap::new(),
+            layers: BTreeMap::new(),
         }
     }
 
@@ -97,16 +104,38 @@ impl Machine {
                 .find(|((_, node), _)| is_visible(*node))
                 .map(|it| it.1)
         };
+        let in_overlay = || {
+            let is_upper = call.is_harness && file[0] == self.file_times.run_device;
+            times.get(is_upper.then(|| self.file_times.upper_files.get(&file[1]))??)
+        };
         times
             .get(&self.times_key(call.node, file))
             .or_else(elsewhere)
+            .or_else(in_overlay)
             .copied()
+    }
+
+    /// Whether a device stands for a layer of an overlay. Such a device is not that of any mount.
+    fn is_layer(&mut self, call: &Call, device: u64) -> bool {
+        let is_memory = device == self.nodes[call.node].files.memory_device;
+        let known = self.file_times.layers.entry((call.node, device));
+        *known.or_insert_with(|| {
+            let (mounts, number) = (
+                call.tid.proc_file("mountinfo"),
+                format!("{}:{}", libc::major(device), libc::minor(device)),
+            );
+            let mut devices = mounts.lines().filter_map(|line| line.split(' ').nth(2));
+            !is_memory && mounts.contains(" - overlay ") && devices.all(|mounted| mounted != number)
+        })
     }
 
     pub(super) fn touch(&mut self, call: &Call, file: Identity, change: Change) -> &mut Times {
         let [now, truly] = [call.process, ROOT]
             .map(|process| Some(encode(self.read_clock(process, ClockKind::Wall), TIMESPEC)));
         let key = self.times_key(call.node, file);
+        if key.1 != ROOT && self.is_layer(call, file[0]) {
+            self.file_times.upper_files.insert(file[1], key);
+        }
         let times = self.file_times.times.entry(key).or_default();
         times.changed = now;
         if change != Change::Attributes {

@@ -95,13 +95,17 @@ impl Machine {
             self.times_of(call, identity).unwrap_or_default(),
             self.project_inode(call, target, identity),
         );
+        // A file of the machine or of an image. Much of its metadata depends on when and where it was unpacked.
+        let is_installed = !is_of_run && !is_transient && !self.is_on_disk(call.node, identity);
+        let is_old = !self.file_times.is_recent(file.times[1]);
         let epoch = self.nodes[ROOT].files.created / SECOND;
         let files = &mut self.nodes[call.node].files;
-        // The times from before the simulation stay, because caches compare them.
+        // The times of regular files from before the simulation stay, because caches compare them.
         let unstamped = match file.times[1] {
             _ if is_transient || matches!(kind, libc::S_IFCHR | libc::S_IFSOCK) => now,
             _ if of_project.is_some() => [epoch - PROJECT_AGE, 0],
-            old if !self.file_times.is_recent(old) => old,
+            _ if is_old && is_installed && kind != libc::S_IFREG => [epoch - PROJECT_AGE, 0],
+            old if is_old => old,
             _ if !call.is_harness => encode(files.created, TIMESPEC),
             _ => {
                 let seen = files.observed.entry(identity).or_insert((file.size, now));
@@ -118,8 +122,14 @@ impl Machine {
         } else {
             times.modified
         };
-        file.times = [times.accessed, modified, times.changed, times.born]
-            .map(|time| time.unwrap_or(unstamped));
+        // Most reads are not intercepted, so the harness must assume that a file was read after its last change.
+        let accessed = if call.is_harness && times.truly_modified.is_some() {
+            Some(now)
+        } else {
+            times.accessed
+        };
+        file.times =
+            [accessed, modified, times.changed, times.born].map(|time| time.unwrap_or(unstamped));
         // The link count of `/proc` includes the processes of the whole machine. Libraries check it, and the inode number.
         let is_proc_root = file.block == PROC_BLOCK && inode == 1;
         if is_proc_root {
@@ -139,21 +149,22 @@ impl Machine {
             None if is_of_run => [RUN_DEVICE, inode],
             None => [
                 *files.devices.entry(device).or_insert(next_device),
-                if is_transient && !is_proc_root {
+                if is_installed || (is_transient && !is_proc_root) {
                     files.renumber(identity)
                 } else {
                     inode
                 },
             ],
         };
-        if of_project.is_some() && times.changed.is_none() {
-            file.size = if kind == libc::S_IFDIR {
-                4096
-            } else {
-                file.size
-            };
-            (file.mode, file.links, file.block, file.sectors) =
-                (file.mode & !0o022, 1, 4096, (file.size + 4095) / 4096 * 8);
+        let is_pristine_project = of_project.is_some() && times.changed.is_none();
+        if is_pristine_project || is_installed {
+            if kind == libc::S_IFDIR {
+                (file.size, file.links) = (4096, 1);
+            }
+            (file.block, file.sectors) = (4096, (file.size + 4095) / 4096 * 8);
+        }
+        if is_pristine_project {
+            (file.mode, file.links) = (file.mode & !0o022, 1);
         }
         // The machine's files have an owner here only if root runs the simulation. Every user sees what root does.
         for (id, map) in file
