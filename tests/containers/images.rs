@@ -259,7 +259,7 @@ fn a_replay_that_must_unpack_its_image_is_identical() {
     let fixture = Fixture::new();
     fixture.image("kv.tar", &TestImage::busybox());
     fixture.write_description(
-        "{image: ./kv.tar, start: 'httpd -f -p 6379', ready: {tcp: 6379}, needs_operator: true}",
+        "{image: ./kv.tar, start: 'sh -c \"stat / /bin /bin/sh /bin/busybox; exec httpd -f -p 6379\"', ready: {tcp: 6379}, needs_operator: true}",
     );
     let plan = "version: 1\nsystem: kv.yaml\ncluster: {servers: 1}\nfaults: [{at: 0s, for: 10ms, pause: s1}]";
     fixture.workdir.write_file("plan.yaml", plan);

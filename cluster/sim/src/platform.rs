@@ -2,10 +2,31 @@
 
 use std::fs;
 
+use nix::sys::resource::{Resource, getrlimit};
 use nix::unistd::{SysconfVar, sysconf};
 
 use crate::abi::arch::ABI;
 use crate::abi::tracee::field;
+
+/// Limits of all programs, which size their tables and place their mappings by them. They cannot exceed the machine's, of which
+/// the first two depend on its memory.
+pub(crate) const LIMITS: [(Resource, u64); 6] = [
+    (Resource::RLIMIT_NPROC, 4096),
+    (Resource::RLIMIT_SIGPENDING, 4096),
+    (Resource::RLIMIT_MEMLOCK, 8 << 20),
+    (Resource::RLIMIT_NOFILE, 4096),
+    (Resource::RLIMIT_STACK, 8 << 20),
+    (Resource::RLIMIT_CORE, 0),
+];
+
+/// The hard limits of this process that are below those of a simulation, such as `RLIMIT_NOFILE=1024`.
+pub fn lower_limits() -> Vec<String> {
+    let lower = LIMITS.into_iter().filter_map(|(resource, wanted)| {
+        let (_, hard) = getrlimit(resource).ok()?;
+        (hard < wanted).then(|| format!("{resource:?}={hard}"))
+    });
+    lower.collect()
+}
 
 /// The cause and the remedy, if this kernel or processor cannot simulate.
 pub fn obstacle() -> Option<String> {

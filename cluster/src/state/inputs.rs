@@ -5,7 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use paxosctl_sim::EMULATION_VERSION;
-use paxosctl_sim::platform::{Processor, page_size};
+use paxosctl_sim::platform::{Processor, lower_limits, page_size};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -57,6 +57,9 @@ pub struct Platform {
     architecture: Option<String>,
     #[serde(default = "page_size_of_x86_64")]
     page_size: u64,
+    /// The hard limits that were below those of a simulation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    lower_limits: Vec<String>,
 }
 
 fn page_size_of_x86_64() -> u64 {
@@ -77,6 +80,7 @@ impl Platform {
             emulation: EMULATION_VERSION,
             architecture: Some(std::env::consts::ARCH.to_owned()),
             page_size: page_size(),
+            lower_limits: lower_limits(),
         }
     }
 
@@ -113,6 +117,14 @@ impl Platform {
         compare("the page size", "", &|platform| {
             format!("{} KiB", platform.page_size >> 10)
         });
+        compare(
+            "the hard limits of `ulimit -H`",
+            "",
+            &|platform| match &platform.lower_limits[..] {
+                [] => "high enough".to_owned(),
+                limits => limits.join(" "),
+            },
+        );
         if saved.architecture.is_some() {
             let remark = "; programs choose code by its features";
             compare("the processor", remark, &|platform| {

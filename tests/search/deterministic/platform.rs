@@ -99,6 +99,10 @@ fn a_diverged_replay_names_the_changes_of_the_platform() {
             serde_json::json!({"page_size": 8192}),
             "the page size (was 8 KiB",
         ),
+        (
+            serde_json::json!({"lower_limits": ["RLIMIT_NOFILE=1"]}),
+            "the hard limits of `ulimit -H` (was RLIMIT_NOFILE=1",
+        ),
         (earlier_release, "the emulation"),
     ]
     .into_iter()

@@ -41,17 +41,6 @@ use crate::abi::tracee::{self, Stop, Tid};
 use crate::{Options, PRIVATE_DIR, Summary, kernel_files, platform};
 use machine::Machine;
 
-/// Limits of all programs, which size their tables and place their mappings by them. They cannot exceed the machine's, of which
-/// the first two depend on its memory.
-const LIMITS: [(Resource, u64); 6] = [
-    (Resource::RLIMIT_NPROC, 4096),
-    (Resource::RLIMIT_SIGPENDING, 4096),
-    (Resource::RLIMIT_MEMLOCK, 8 << 20),
-    (Resource::RLIMIT_NOFILE, 4096),
-    (Resource::RLIMIT_STACK, 8 << 20),
-    (Resource::RLIMIT_CORE, 0),
-];
-
 /// The user and group ID of the simulation, whoever starts it.
 const OWNER: u32 = 1000;
 
@@ -181,7 +170,7 @@ fn start_harness(options: &Options) -> io::Result<Tid> {
     let ForkResult::Parent { child } = unsafe { fork() }? else {
         drop(opener);
         let _ = nix::unistd::read(gate, &mut [0]);
-        for (resource, wanted) in LIMITS {
+        for (resource, wanted) in platform::LIMITS {
             let hard = getrlimit(resource).map_or(wanted, |(_, hard)| hard);
             let may_rise = matches!(resource, Resource::RLIMIT_STACK | Resource::RLIMIT_CORE);
             let _ = setrlimit(
