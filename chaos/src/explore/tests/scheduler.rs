@@ -42,6 +42,7 @@ pub(super) fn explore(
         let plan = plan_of(&explorer, &trial);
         let recorded = explorer.record(&trial, &plan, &run(&plan), trial.length() + start, false);
         explorer.record_failover(&trial, &[failover; 3]);
+        explorer.learn(&trial, Vocabulary::default());
         scheduler.note_end(
             &mut explorer,
             &trial,
