@@ -489,15 +489,15 @@ fn throughput_chart_shows_a_short_outage() {
     browser.expect_no_errors();
 }
 
-/// The wipe loses every write before it.
-const WIPE: &str = "
+/// The rollback loses every write of the load before it. A wipe would also lose the probe's write at the start of the run.
+const ROLLBACK: &str = "
 version: 1
-name: wipe
+name: rollback
 system: redis
 workload: set
 cluster: {servers: 1}
 traffic: [{at: 500ms, for: 2500ms, load: {clients: 1, rate: 20/s, mix: {add: 1}}}]
-faults: [{at: 2s, wipe: s1, restart_after: 200ms}]
+faults: [{at: 2s, roll_back: s1, restart_after: 200ms}]
 ";
 
 #[apply(slow!)]
@@ -506,8 +506,8 @@ fn playback_opens_at_the_first_lost_write() {
     let workdir = Workdir::new();
     require(&[Need::Hosts, Need::Program("redis-server")]);
     let browser = Browser::start(&workdir);
-    workdir.write_file("wipe.yaml", WIPE);
-    let run = workdir.run(&["run", "wipe.yaml", "--out=run", "--report=json"]);
+    workdir.write_file("rollback.yaml", ROLLBACK);
+    let run = workdir.run(&["run", "rollback.yaml", "--out=run", "--report=json"]);
     let result: serde_json::Value = serde_json::from_str(&run.expect_code(1).stdout).expect("JSON");
     let mut checks = result["checks"].as_array().expect("checks").iter();
     let lost = checks
