@@ -6,11 +6,11 @@ system:
     count: 1
     image: ./image.tar
     volumes: [/data]
-    start: "/bin/busybox sh -ec '/bin/busybox stat -c %Y /bin/id_server; echo >>/starts; exec /bin/id_server'"
+    start: "/bin/busybox sh -ec '/bin/busybox stat -c %Y /bin/id_server; echo >>/data/starts; /bin/busybox sync; exec /bin/id_server $(/bin/busybox wc -l </data/starts)000'"
     ready: {tcp: 7000}
   clients: {speaks: lines}
   workloads: [unique-ids]
 traffic:
-  - {at: 500ms, for: 500ms, load: {clients: 1, rate: 20/s}}
+  - {at: 0s, for: 1s, load: {clients: 1, rate: 20/s}}
 faults:
-  - {at: 0s, power_off: s1, restart_after: 100ms}
+  - {at: 500ms, power_off: s1, restart_after: 100ms}
