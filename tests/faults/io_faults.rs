@@ -4,6 +4,7 @@ mod stores;
 
 use std::fs;
 
+use paxosctl_hosts::internal::set_disk_rules;
 use paxosctl_tables::host::{HostFault, HostFaults, UnsyncedPolicy};
 use paxosctl_tables::internal::{IoFault, ServerFault, ServerRule};
 use serde_json::json;
@@ -147,7 +148,7 @@ fn inject(machine: &DiskHost, fault: ServerFault) {
         files: None,
         what: fault,
     };
-    machine.disk.set_rules(1, &[rule]);
+    set_disk_rules(&machine.disk, 1, &[rule]);
 }
 
 fn await_hits(machine: &DiskHost, hits: u64) {

@@ -7,8 +7,9 @@ use serde_json::Value;
 use super::rustdoc::{ItemId, Target, Workspace, elements, text, variant};
 
 /// The hidden items that one crate of the workspace lends to another. They are documented as no part of the API.
-const INTERNAL: [&str; 5] = [
+const INTERNAL: [&str; 6] = [
     "paxosctl_tables::internal",
+    "paxosctl_hosts::internal",
     "paxosctl_chaos::internal",
     "paxosctl_chaos::convert_enum",
     "paxosctl_chaos::convert_struct",

@@ -10,6 +10,7 @@ use std::thread;
 
 use nix::libc::SIGKILL;
 use paxosctl_sim::guest;
+use paxosctl_tables::host::FaultHit;
 use paxosctl_tables::internal::{IoFault, ServerFault, ServerRule, fuse};
 
 use super::Disk;
@@ -75,16 +76,20 @@ impl FileSystem {
     }
 }
 
-impl Disk {
-    /// Fails the held calls of the threads that are being killed, also by the exit of their own process. Such a process cannot
-    /// end before they are answered. `proc` is a path to the host's own `/proc`.
-    #[doc(hidden)]
-    pub fn release_killed_threads(&self, proc: &Path) {
-        if let Some(mount) = self.mounted() {
-            mount.abandon_calls_of(|thread| has_pending_kill(proc, thread));
-        }
+/// Fails the held calls of the threads that are being killed, also by the exit of their own process. Such a process cannot
+/// end before they are answered. `proc` is a path to the host's own `/proc`.
+pub fn release_killed_threads(disk: &Disk, proc: &Path) {
+    if let Some(mount) = disk.mounted() {
+        mount.abandon_calls_of(|thread| has_pending_kill(proc, thread));
     }
+}
 
+/// [`Disk::set_faults`] for all kinds of rules.
+pub fn set_disk_rules(disk: &Disk, generation: u64, rules: &[ServerRule]) -> Vec<FaultHit> {
+    disk.set_rules(generation, rules)
+}
+
+impl Disk {
     /// In a simulation, answers the queued requests if reads fail now or under `rules`. No thread waits for a read-ahead, so
     /// real time would otherwise decide whether and when it counts as a hit.
     pub(super) fn drain_reads(&self, rules: &[ServerRule]) {

@@ -49,6 +49,7 @@ pub use durability::{Condition, CrashChoice, Scenario};
 use filesystem::{FileSystem, Owner};
 use fuse_loop::{Mount, lock};
 pub(crate) use global_sync::{SYNC_ALL_XATTR, poll_global_sync};
+pub use io_faults::{release_killed_threads, set_disk_rules};
 use nix::unistd::{getegid, geteuid};
 pub use observer::{FileEvent, FileOperation, HeldOperation};
 use paxosctl_sim::guest;
@@ -199,9 +200,8 @@ impl Disk {
         self.set_rules(table.generation, &ServerRule::from_host_rules(&table.rules))
     }
 
-    /// [`Disk::set_faults`] for all kinds of rules. **Not an API.**
-    #[doc(hidden)]
-    pub fn set_rules(&self, generation: u64, rules: &[ServerRule]) -> Vec<FaultHit> {
+    /// [`Disk::set_faults`] for all kinds of rules.
+    fn set_rules(&self, generation: u64, rules: &[ServerRule]) -> Vec<FaultHit> {
         self.drain_reads(rules);
         let ended = fuse::set_rules(&self.faults, generation, rules);
         self.evict_unreadable_files();

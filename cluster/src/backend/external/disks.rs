@@ -10,6 +10,7 @@ use paxosctl_engine::under_test::{
     format_file_list,
 };
 use paxosctl_hosts::Disk;
+use paxosctl_hosts::internal::{release_killed_threads, set_disk_rules};
 use paxosctl_tables::host::FaultHit;
 use paxosctl_tables::internal::{IoFault, ServerFault, ServerRule};
 
@@ -56,7 +57,7 @@ impl ExternalBackend {
                 }
                 continue;
             };
-            let ended = disk.set_rules(generation, self.host_faults.rules(&node));
+            let ended = set_disk_rules(disk, generation, self.host_faults.rules(&node));
             let rules: Vec<String> = self
                 .host_faults
                 .rules(&node)
@@ -96,8 +97,8 @@ impl ExternalBackend {
         let hangs = Vec::from_iter(rules.iter().filter(|rule| is_hang(rule)).cloned());
         (server.fault_hits).retain(|id, _| hangs.iter().any(|rule| rule.id == *id));
         if let (Some(disk), Some(table)) = (&server.disk, table) {
-            disk.set_rules(table.generation, &hangs);
-            disk.set_rules(table.generation, rules);
+            set_disk_rules(disk, table.generation, &hangs);
+            set_disk_rules(disk, table.generation, rules);
         }
     }
 
@@ -108,7 +109,7 @@ impl ExternalBackend {
             if let Some(disk) = &server.disk {
                 if self.host_faults.rules(&server.name).iter().any(is_hang) {
                     let proc = format!("/proc/{}/root/proc", server.sandbox.host.init_pid());
-                    disk.release_killed_threads(proc.as_ref());
+                    release_killed_threads(disk, proc.as_ref());
                 }
                 let strikes = disk.strikes();
                 self.record_hits(index, strikes);
