@@ -8,4 +8,4 @@ system:
 traffic:
   - {at: 0s, for: 2s, load: {clients: 1, rate: 10/s}}
 faults:
-  - {when: {creates: {s1: made}, stage: before, and: 100ms}, for: 10ms, pause: s1}
+  - {when: {creates: {s1: made}, stage: before, and: 100ms}, for: 300ms, pause: s1}
