@@ -160,6 +160,8 @@ pub struct Pending {
     disk_call: Option<disk_call::DiskCall>,
     /// Whether a stop has ended the wait. A signal that is pending afterwards then precedes the awaited event.
     was_stopped: bool,
+    /// The start of a wait that ends a busy loop only if it takes time.
+    waiting_since: Option<Nanos>,
 }
 
 impl Pending {
@@ -193,6 +195,7 @@ impl Pending {
             lingering: None,
             disk_call: None,
             was_stopped: false,
+            waiting_since: None,
         }
     }
 }
@@ -368,7 +371,14 @@ impl Machine {
             .chain(pending.retry_after.map(|after| self.now + after))
             .min();
         self.retriers.extend(pending.retry_after.map(|_| id));
-        self.threads[id].polls = 0;
+        let call = pending.call;
+        // The harness's threads answer each other in no time. A busy loop that asks another thread must still be throttled, or
+        // time would stand still.
+        if call.is_harness && call.name == futex {
+            self.pending(&call).waiting_since = Some(self.now);
+        } else {
+            self.threads[id].polls = 0;
+        }
         self.threads[id].idle_fd = None;
         self.suspend(id, State::Blocked, until.filter(|&at| at < Nanos::MAX / 2));
     }
@@ -378,6 +388,9 @@ impl Machine {
         pending.call.wake = Some(reason);
         for (handle, events) in pending.handles.drain(..) {
             self.objects.unwatch(id, &handle, events);
+        }
+        if pending.waiting_since.is_some_and(|since| since < self.now) {
+            self.threads[id].polls = 0;
         }
         self.futexes.remove(id);
         self.retriers.remove(&id);
