@@ -28,7 +28,7 @@ fn computing_server() {
         let mut byte = [0];
         switch.read_exact_at(&mut byte, 0).expect("a byte");
         if byte == *b"1" {
-            black_box((0..1_000_000_u64).map(black_box).sum::<u64>());
+            black_box((0..6_000_000_u64).map(black_box).sum::<u64>());
         }
         thread::sleep(Duration::from_millis(1));
     }
