@@ -65,6 +65,9 @@ fn calls_under_signals() {
         let calls: [(&str, &dyn Fn() -> c_long); 6] = [
             ("monotonic timer", &arm(libc::CLOCK_MONOTONIC)),
             ("wall-clock timer", &arm(libc::CLOCK_REALTIME)),
+            #[cfg(target_arch = "x86_64")]
+            ("time", &|| libc::syscall(libc::SYS_time, 0)),
+            #[cfg(not(target_arch = "x86_64"))]
             ("gettimeofday", &|| {
                 libc::syscall(libc::SYS_gettimeofday, 0, 0)
             }),

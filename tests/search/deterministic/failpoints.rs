@@ -79,7 +79,13 @@ fn a_stall_shows_a_race_only_inside_its_window() {
             .stdout
             .contains("ids.c:14")
     );
-    assert!(read(&workdir, "first", "result.json").contains(", in touch at"));
+    // Only on x86-64 is `time` in the vDSO. Elsewhere, the C library's frame comes first.
+    let summary = if cfg!(target_arch = "x86_64") {
+        "of s1, in touch at"
+    } else {
+        ", in touch at"
+    };
+    assert!(read(&workdir, "first", "result.json").contains(summary));
     assert!(
         workdir
             .run(&["run", "plan.yaml"])
