@@ -184,10 +184,10 @@ impl Objects {
             return Descriptor::Plain(fuse_identity(&fd));
         };
         let (kind, identity) = (stat.st_mode & libc::S_IFMT, [stat.st_dev, stat.st_ino]);
-        let handle = || {
-            let is_socket = kind == libc::S_IFSOCK;
+        let is_socket = kind == libc::S_IFSOCK;
+        let handle = |may_route: bool| {
             Rc::new(Handle {
-                routing_reply: (is_socket && is_routing_socket(&fd)).then(RefCell::default),
+                routing_reply: (may_route && is_routing_socket(&fd)).then(RefCell::default),
                 fd,
                 is_socket,
                 watcher: OnceCell::new(),
@@ -200,9 +200,9 @@ impl Objects {
                 Descriptor::Plain(identity)
             }
             (libc::S_IFSOCK, ..) if self.by_inode.contains_key(&stat.st_ino) => {
-                Descriptor::Emulated(self.by_inode[&stat.st_ino], handle())
+                Descriptor::Emulated(self.by_inode[&stat.st_ino], handle(false))
             }
-            _ => Descriptor::Kernel(handle()),
+            _ => Descriptor::Kernel(handle(is_socket)),
         }
     }
 

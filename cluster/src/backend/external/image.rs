@@ -1,7 +1,6 @@
 //! Fetches the container images of a plan, and pins them to their digests.
 
 use std::collections::BTreeMap;
-
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::plan::Plan;

@@ -48,7 +48,7 @@ pub(super) fn copy_contents(
     Ok(total)
 }
 
-/// Copies and checksums the blocks that are not all zeros. Holes make up most of a preallocated log, and where the kernel keeps
+/// Copies a file, and checksums the blocks that are not all zeros. Holes make up most of a preallocated log, and where the kernel keeps
 /// them must not change the checksum.
 fn copy_blocks(from: &File, to: &File) -> io::Result<u32> {
     let (mut offset, mut sum, mut buffer) = (0, 0, vec![0; 32 * BLOCK_BYTES]);
@@ -58,13 +58,15 @@ fn copy_blocks(from: &File, to: &File) -> io::Result<u32> {
         if length == 0 {
             break;
         }
+        let (chunk_offset, mut data_bytes) = (offset, 0);
         for block in buffer[..length].chunks(BLOCK_BYTES) {
             if block != &[0; BLOCK_BYTES][..block.len()] {
-                to.write_all_at(block, offset)?;
                 sum = crc32c_append(crc32c_append(sum, &offset.to_le_bytes()), block);
+                data_bytes = (offset - chunk_offset) as usize + block.len();
             }
             offset += block.len() as u64;
         }
+        to.write_all_at(&buffer[..data_bytes], chunk_offset)?;
     }
     Ok(sum)
 }
