@@ -9,7 +9,7 @@ use std::path::Path;
 use serde_json::{Value as Json, json};
 
 use crate::harness::{Need, ROLE_FLAG, require};
-use crate::support::images::TestImage;
+use crate::support::images::{Layer, TestImage};
 use crate::support::{Workdir, wait_for_exit};
 
 const PASS: i32 = 0;
@@ -38,11 +38,13 @@ impl Site {
         Site(workdir)
     }
 
-    /// A Compose file whose service `kv`, from the Redis image, has these keys. `others` are further services.
+    /// A Compose file whose service `kv`, from the Redis image, has these keys. `others` are further services. The image also has the
+    /// file `/seeded`.
     fn compose(keys: &str, others: &str, fault: &str) -> Site {
         let description = "compose: compose.yml\nservers: [kv]\nclients: {speaks: redis}";
         let site = Site::new(description, fault);
-        TestImage::redis().save(&site.0.path().join("redis.tar"));
+        let image = TestImage::redis().layer(Layer::new().file("seeded", "0\n"));
+        image.save(&site.0.path().join("redis.tar"));
         let file = format!("services:\n  kv: {{image: ./redis.tar, {keys}}}\n  {others}\n");
         site.0.write_file("compose.yml", &file);
         site
@@ -157,18 +159,36 @@ fn data_in_a_shared_mount_makes_a_power_loss_inconclusive() {
     }
 }
 
-/// The entry point writes a configuration, and the file `slot` never changes its size.
+/// The entry point writes and reads a configuration, and edits a file of the image. No file of the loop changes its size.
 #[apply(slow!)]
 fn a_simulation_tells_data_in_the_layer_from_what_the_startup_wrote() {
-    let rewrite = "(while :; do cat /slot; date +%s > /slot; sleep 0.1; done) &";
+    let rewrite = |file| format!("cat {file}; (while sleep 0.1; do echo 1 1<> {file}; done) &");
     for (background, code, text) in [
-        ("", PASS, "power_off s1"),
-        (rewrite, INCONCLUSIVE, "data in / (slot),"),
+        (
+            "echo 1 >> /seeded; cat /seeded;".into(),
+            PASS,
+            "power_off s1",
+        ),
+        (rewrite("/slot"), INCONCLUSIVE, "data in / (slot),"),
+        (rewrite("/seeded"), INCONCLUSIVE, "data in / (seeded),"),
     ] {
-        let script = format!("echo 'save 1 1' > /kv.conf; {background} exec {REDIS}");
+        let script = format!("echo 'save 1 1' > /kv.conf; cat /kv.conf; {background} exec {REDIS}");
         let site = Site::compose(&format!("command: [sh, -c, \"{script}\"]"), "", POWER_OFF);
         site.expect(&["run", "--sim"], code, text);
     }
+}
+
+#[apply(slow!)]
+fn a_simulation_finds_data_in_a_shared_directory_of_the_project() {
+    let script = format!(
+        "cat /store/slot; (while sleep 0.1; do echo 1 1<> /store/slot; done) & exec {REDIS}"
+    );
+    let keys = format!("command: [sh, -c, \"{script}\"], volumes: [\"./store:/store\"]");
+    let backup =
+        "backup: {image: ./redis.tar, command: \"true\", volumes: [\"./store:/store:ro\"]}";
+    let site = Site::compose(&keys, backup, POWER_OFF);
+    fs::create_dir(site.0.path().join("store")).expect("a directory");
+    site.expect(&["run", "--sim"], INCONCLUSIVE, "data in /store");
 }
 
 #[apply(costly!)]
@@ -188,7 +208,9 @@ fn logs_and_files_that_are_never_read_back_are_not_data() {
                   exec redis-server /kv.conf --protected-mode no --appendonly yes --appendfsync always \
                   --logfile /tmp/redis.log --loglevel debug --pidfile /tmp/redis.pid --unixsocket /tmp/redis.sock";
     let keys = format!("command: [sh, -c, \"{}\"]", script.replace('$', "$$"));
-    Site::compose(&keys, "", POWER_OFF).expect(&["run"], PASS, "power_off s1");
+    for command in [&["run"][..], &["run", "--sim"]] {
+        Site::compose(&keys, "", POWER_OFF).expect(command, PASS, "power_off s1");
+    }
 }
 
 #[apply(slow!)]

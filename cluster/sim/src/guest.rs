@@ -338,6 +338,15 @@ pub fn on_sync(path: &OsStr, attribute: &str) {
     );
 }
 
+/// Declares that the subjects in this network namespace run in an image, whose overlay has this upper directory. Outside a simulation, it
+/// does nothing.
+pub fn declare_layer(upper_dir: &OsStr) {
+    if is_simulated() {
+        let path = [upper_dir.as_encoded_bytes(), b"\0"].concat();
+        let _ = hypercall(request::DECLARE_LAYER, [path.as_ptr() as u64, 0, 0]);
+    }
+}
+
 fn hypercall(request: u64, [a, b, c]: [u64; 3]) -> nix::Result<i64> {
     // SAFETY: the supervisor writes only to the buffer of a reply.
     Errno::result(unsafe { libc::syscall(page::HYPERCALL as _, request, a, b, c) } as i64)

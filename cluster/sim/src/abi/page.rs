@@ -27,6 +27,7 @@ pub mod request {
     pub const STOP_AFTER: u64 = 7;
     pub const TICK: u64 = 8;
     pub const CODE: u64 = 9;
+    pub const DECLARE_LAYER: u64 = 10;
 }
 
 /// All times are in nanoseconds.

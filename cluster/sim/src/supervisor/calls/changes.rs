@@ -79,7 +79,25 @@ impl Machine {
     }
 
     pub(super) fn identify(&mut self, call: &Call, target: Target) -> Option<Identity> {
-        self.status(call, target).map(|it| [it.st_dev, it.st_ino])
+        let status = self.status(call, target)?;
+        let file = [status.st_dev, status.st_ino];
+        self.look_up_upper_file(call, target, file, true);
+        Some(file)
+    }
+
+    /// The absolute path of a file for the caller, without symbolic links.
+    pub(super) fn canonical_path(&mut self, call: &Call, target: Target) -> Option<String> {
+        if call.tid.read::<u8>(target.path).unwrap_or(0) == 0 {
+            return Some(call.tid.path_of(target.dir as i32));
+        }
+        let flags = match target.flags & AT_SYMLINK_NOFOLLOW {
+            0 => libc::O_PATH,
+            _ => libc::O_PATH | libc::O_NOFOLLOW,
+        };
+        let arguments = [target.dir, target.path, flags as u64];
+        let fd = self.execute(call, openat, &arguments).ok()?;
+        let path = call.tid.path_of(fd as i32);
+        self.execute(call, close, &[fd]).ok().and(Some(path))
     }
 
     pub(super) fn touch_target(&mut self, call: &Call, target: Target, change: Change) {

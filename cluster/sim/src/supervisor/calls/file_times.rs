@@ -29,6 +29,9 @@ pub struct Times {
     pub born: Option<Timestamp>,
     /// `modified` without the node's clock skew, for the harness.
     pub truly_modified: Option<Timestamp>,
+    /// When a subject in an image last opened the file for reading, without clock skew. The harness takes that for the access time, because
+    /// most reads are not intercepted.
+    pub truly_opened: Option<Timestamp>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -42,13 +45,9 @@ pub struct FileTimes {
     /// The real time at which the simulation started.
     started: Timestamp,
     pub(super) run_device: u64,
-    /// The kernel reuses the device numbers of a dead node's mounts, so those count only with their node.
+    /// The kernel reuses the device numbers of a dead node's mounts, so those count only with their node. A file in an overlay counts as
+    /// its upper file.
     times: BTreeMap<(Identity, NodeId), Times>,
-    /// The keys of the files that subjects changed through an overlay, by their inode number in its upper directory. The harness
-    /// looks for data there.
-    upper_files: BTreeMap<u64, (Identity, NodeId)>,
-    /// The results of [`Machine::is_layer`], by node and device.
-    layers: BTreeMap<(NodeId, u64), bool>,
 }
 
 impl FileTimes {
@@ -58,8 +57,6 @@ impl FileTimes {
                 .min([private_dir.st_atime, private_dir.st_atime_nsec]),
             run_device: private_dir.st_dev,
             times: BTreeMap::new(),
-            upper_files: BTreeMap::new(),
-            layers: BTreeMap::new(),
         }
     }
 
@@ -81,15 +78,26 @@ impl Machine {
             .is_some_and(|disk| disk.device == device)
     }
 
+    /// Whether a file's identity ends with its node, as in a tmpfs or an overlay.
+    pub(super) fn is_on_own_mount(&self, node: NodeId, file: Identity) -> bool {
+        self.times_key(node, file).1 != ROOT
+    }
+
     fn times_key(&self, node: NodeId, file: Identity) -> (Identity, NodeId) {
-        let run = self.file_times.run_device;
-        match file[0] == run || (self.is_on_disk(node, file) && file[1] != DISK_ROOT) {
-            true => ([run, file[1]], ROOT),
-            false if self.is_on_disk(node, file) => (
-                [0, crc32c::crc32c(self.nodes[node].name.as_bytes()).into()],
-                ROOT,
-            ),
-            false => (file, node),
+        let (run, layer) = (self.file_times.run_device, &self.nodes[node].files.layer);
+        let upper_file = layer.as_ref().and_then(|layer| layer.upper_file(file));
+        let file @ [device, inode] = upper_file.unwrap_or(file);
+        let is_shared = device == run
+            || (self.project.as_ref()).is_some_and(|project| project.devices.contains(&device));
+        if is_shared {
+            (file, ROOT)
+        } else if !self.is_on_disk(node, file) {
+            (file, node)
+        } else if inode == DISK_ROOT {
+            let name = self.nodes[node].name.as_bytes();
+            ([0, crc32c::crc32c(name).into()], ROOT)
+        } else {
+            ([run, inode], ROOT)
         }
     }
 
@@ -104,38 +112,25 @@ impl Machine {
                 .find(|((_, node), _)| is_visible(*node))
                 .map(|it| it.1)
         };
-        let in_overlay = || {
-            let is_upper = call.is_harness && file[0] == self.file_times.run_device;
-            times.get(is_upper.then(|| self.file_times.upper_files.get(&file[1]))??)
-        };
         times
             .get(&self.times_key(call.node, file))
             .or_else(elsewhere)
-            .or_else(in_overlay)
             .copied()
     }
 
-    /// Whether a device stands for a layer of an overlay. Such a device is not that of any mount.
-    fn is_layer(&mut self, call: &Call, device: u64) -> bool {
-        let is_memory = device == self.nodes[call.node].files.memory_device;
-        let known = self.file_times.layers.entry((call.node, device));
-        *known.or_insert_with(|| {
-            let (mounts, number) = (
-                call.tid.proc_file("mountinfo"),
-                format!("{}:{}", libc::major(device), libc::minor(device)),
-            );
-            let mut devices = mounts.lines().filter_map(|line| line.split(' ').nth(2));
-            !is_memory && mounts.contains(" - overlay ") && devices.all(|mounted| mounted != number)
-        })
+    /// Records that a subject opened this file for reading. Only files that subjects have changed can hold their data.
+    pub(super) fn record_read(&mut self, call: &Call, file: Identity) {
+        let now = encode(self.read_clock(ROOT, ClockKind::Wall), TIMESPEC);
+        let key = self.times_key(call.node, file);
+        if let Some(times) = self.file_times.times.get_mut(&key) {
+            times.truly_opened = Some(now);
+        }
     }
 
     pub(super) fn touch(&mut self, call: &Call, file: Identity, change: Change) -> &mut Times {
         let [now, truly] = [call.process, ROOT]
             .map(|process| Some(encode(self.read_clock(process, ClockKind::Wall), TIMESPEC)));
         let key = self.times_key(call.node, file);
-        if key.1 != ROOT && self.is_layer(call, file[0]) {
-            self.file_times.upper_files.insert(file[1], key);
-        }
         let times = self.file_times.times.entry(key).or_default();
         times.changed = now;
         if change != Change::Attributes {

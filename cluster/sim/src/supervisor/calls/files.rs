@@ -66,7 +66,12 @@ impl Machine {
         }
         let changes = has(libc::O_CREAT) || has(libc::O_TRUNC) || has(libc::O_TMPFILE);
         if !(self.has_fifos || changes || has(libc::O_DIRECT)) {
-            return Ok(Outcome::Native);
+            if !self.is_in_image(call) {
+                return Ok(Outcome::Native);
+            }
+            let fd = self.execute(call, call.name, &[])?;
+            self.note_access(call, fd, flags);
+            return Ok(Outcome::Return(fd));
         }
         let before = self.status(call, target);
         if before.is_some_and(|it| it.st_mode & libc::S_IFMT == libc::S_IFIFO) {
@@ -93,6 +98,7 @@ impl Machine {
             }
             fd => fd?,
         };
+        self.note_access(call, fd, flags);
         match before {
             _ if call.is_harness => {}
             Some(_) if has(libc::O_TMPFILE) => {
@@ -109,6 +115,20 @@ impl Machine {
             }
         }
         Ok(Outcome::Return(fd))
+    }
+
+    fn is_in_image(&self, call: &Call) -> bool {
+        !call.is_harness && self.nodes[call.node].files.layer.is_some()
+    }
+
+    /// The harness looks for data that the programs of an image store outside their disk, and read back.
+    fn note_access(&mut self, call: &Call, fd: u64, flags: i32) {
+        if self.is_in_image(call)
+            && let Some(file) = self.identify(call, Target::fd(fd))
+            && flags & (libc::O_WRONLY | libc::O_TRUNC) == 0
+        {
+            self.record_read(call, file);
+        }
     }
 
     /// Records the file as an input of the run, and prepares for its kind of I/O.

@@ -1,12 +1,15 @@
 //! The harness's requests to the supervisor, which [`crate::guest`] describes, and its I/O on wires.
 
+use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr};
+use std::os::unix::ffi::OsStringExt;
 use std::rc::Rc;
 
 use nix::errno::Errno;
 
 use super::changes::Target;
 use super::io::MAX_TRANSFER;
+use super::layer::Layer;
 use super::message::Message;
 use super::sync::Disk;
 use super::{Answer, Call, Outcome, SUCCESS, Wake};
@@ -87,6 +90,10 @@ impl Machine {
                     path,
                     attribute,
                 });
+            }
+            request::DECLARE_LAYER => {
+                let upper_dir = OsString::from_vec(call.tid.read_string(first)?);
+                self.nodes[call.node].files.layer = Some(Layer::new(upper_dir.into()));
             }
             request::RELEASE => {
                 for id in self

@@ -13,6 +13,7 @@ mod files;
 mod futex;
 mod hypercall;
 mod io;
+mod layer;
 mod lock;
 mod memory;
 mod message;

@@ -8,6 +8,7 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 
 use super::changes::Target;
 use super::file_times::{Identity, Timestamp};
+use super::layer::Layer;
 use super::sync::Disk;
 use super::time::{TIMESPEC, encode};
 use super::{Answer, Call, Outcome, SUCCESS};
@@ -45,6 +46,7 @@ pub struct FileTable {
     /// For the files that no subject wrote: their size, and when the harness first saw it.
     observed: BTreeMap<Identity, (i64, Timestamp)>,
     pub(super) disk: Option<Disk>,
+    pub(super) layer: Option<Layer>,
 }
 
 /// The fields that `stat` and `statx` have in common.
@@ -83,53 +85,79 @@ impl FileTable {
     }
 }
 
+/// Where a file is, which decides how much of its metadata a simulation replaces.
+#[derive(Clone, Copy)]
+struct Location {
+    is_of_run: bool,
+    /// A pipe, a socket, a memfd or a file of `/proc`.
+    is_transient: bool,
+    /// A file of the machine or of an image. Much of its metadata depends on when and where it was unpacked.
+    is_installed: bool,
+    project_inode: Option<u64>,
+}
+
 impl Machine {
-    fn normalize(&mut self, call: &Call, target: Target, mut file: Metadata) -> Metadata {
-        let (kind, identity @ [device, inode]) = (file.mode & libc::S_IFMT, file.identity);
+    fn locate(&mut self, call: &Call, target: Target, file: &Metadata) -> Location {
+        let (kind, [device, _]) = (file.mode & libc::S_IFMT, file.identity);
         let is_of_run = device == self.file_times.run_device;
         let is_transient = (matches!(kind, 0 | libc::S_IFIFO | libc::S_IFSOCK) && !is_of_run)
             || file.block == PROC_BLOCK
             || device == self.nodes[call.node].files.memory_device;
+        Location {
+            is_of_run,
+            is_transient,
+            is_installed: !is_of_run && !is_transient && !self.is_on_disk(call.node, file.identity),
+            project_inode: self.project_inode(call, target, file.identity),
+        }
+    }
+
+    /// The time that a file shows in place of those that no subject has given it.
+    fn default_time(&mut self, call: &Call, file: &Metadata, location: Location) -> Timestamp {
+        let (kind, modified) = (file.mode & libc::S_IFMT, file.times[1]);
         let now = encode(self.read_clock(call.process, ClockKind::Wall), TIMESPEC);
-        let (times, of_project) = (
-            self.times_of(call, identity).unwrap_or_default(),
-            self.project_inode(call, target, identity),
-        );
-        // A file of the machine or of an image. Much of its metadata depends on when and where it was unpacked.
-        let is_installed = !is_of_run && !is_transient && !self.is_on_disk(call.node, identity);
-        let is_old = !self.file_times.is_recent(file.times[1]);
-        let epoch = self.nodes[ROOT].files.created / SECOND;
+        let is_old = !self.file_times.is_recent(modified);
+        let project_time = [self.nodes[ROOT].files.created / SECOND - PROJECT_AGE, 0];
         let files = &mut self.nodes[call.node].files;
-        // The times of regular files from before the simulation stay, because caches compare them.
-        let unstamped = match file.times[1] {
-            _ if is_transient || matches!(kind, libc::S_IFCHR | libc::S_IFSOCK) => now,
-            _ if of_project.is_some() => [epoch - PROJECT_AGE, 0],
-            _ if is_old && is_installed && kind != libc::S_IFREG => [epoch - PROJECT_AGE, 0],
-            old if is_old => old,
-            _ if !call.is_harness => encode(files.created, TIMESPEC),
-            _ => {
-                let seen = files.observed.entry(identity).or_insert((file.size, now));
-                *seen = if seen.0 == file.size {
-                    *seen
-                } else {
-                    (file.size, now)
-                };
-                seen.1
+        if location.is_transient || matches!(kind, libc::S_IFCHR | libc::S_IFSOCK) {
+            now
+        } else if location.project_inode.is_some()
+            || (is_old && location.is_installed && kind != libc::S_IFREG)
+        {
+            project_time
+        } else if is_old {
+            // The times of regular files from before the simulation stay, because caches compare them.
+            modified
+        } else if !call.is_harness {
+            encode(files.created, TIMESPEC)
+        } else {
+            let seen = (files.observed.entry(file.identity)).or_insert((file.size, now));
+            if seen.0 != file.size {
+                *seen = (file.size, now);
             }
-        };
-        let modified = if call.is_harness {
-            times.truly_modified
+            seen.1
+        }
+    }
+
+    fn normalize(&mut self, call: &Call, target: Target, mut file: Metadata) -> Metadata {
+        let (kind, identity @ [device, inode]) = (file.mode & libc::S_IFMT, file.identity);
+        let location @ Location {
+            is_of_run,
+            is_transient,
+            is_installed,
+            project_inode: of_project,
+        } = self.locate(call, target, &file);
+        if is_installed {
+            self.look_up_upper_file(call, target, identity, false);
+        }
+        let times = self.times_of(call, identity).unwrap_or_default();
+        let default_time = self.default_time(call, &file, location);
+        let (accessed, modified) = if call.is_harness {
+            (times.truly_opened.or(Some([0, 0])), times.truly_modified)
         } else {
-            times.modified
+            (times.accessed, times.modified)
         };
-        // Most reads are not intercepted, so the harness must assume that a file was read after its last change.
-        let accessed = if call.is_harness && times.truly_modified.is_some() {
-            Some(now)
-        } else {
-            times.accessed
-        };
-        file.times =
-            [accessed, modified, times.changed, times.born].map(|time| time.unwrap_or(unstamped));
+        file.times = [accessed, modified, times.changed, times.born]
+            .map(|time| time.unwrap_or(default_time));
         // The link count of `/proc` includes the processes of the whole machine. Libraries check it, and the inode number.
         let is_proc_root = file.block == PROC_BLOCK && inode == 1;
         if is_proc_root {
@@ -143,6 +171,7 @@ impl Machine {
         if call.is_harness {
             return file;
         }
+        let files = &mut self.nodes[call.node].files;
         let next_device = PROJECT_DEVICE + 1 + files.devices.len() as u64;
         file.identity = match of_project {
             Some(inode) => [PROJECT_DEVICE, inode],
@@ -198,27 +227,7 @@ impl Machine {
         if let Some(&known) = project.inodes.get(&[device, inode]) {
             return known;
         }
-        let path = if call.tid.read::<u8>(target.path).unwrap_or(0) == 0 {
-            call.tid.path_of(target.dir as i32)
-        } else {
-            let flags = libc::O_PATH
-                | if target.flags & libc::AT_SYMLINK_NOFOLLOW == 0 {
-                    0
-                } else {
-                    libc::O_NOFOLLOW
-                };
-            let fd = self
-                .execute(
-                    call,
-                    Sysno::openat,
-                    &[target.dir, target.path, flags as u64],
-                )
-                .ok()?;
-            let path = call.tid.path_of(fd as i32);
-            self.execute(call, Sysno::close, &[fd])
-                .ok()
-                .and(Some(path))?
-        };
+        let path = self.canonical_path(call, target)?;
         let project = self.project.as_mut()?;
         let shown = project.contains(&path).then(|| inode_of(&path));
         *project.inodes.entry([device, inode]).or_insert(shown)
