@@ -1,6 +1,5 @@
 //! Simulated runs that a time limit or Ctrl-C cuts short.
 
-use std::hint::black_box;
 use std::net::TcpListener;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
@@ -14,10 +13,10 @@ use super::{read, simulate, write_plan};
 use crate::harness::{Need, require};
 use crate::support::{Workdir, assert_no_processes, spawn_until_stderr, wait_for_exit};
 
-/// Violates an assertion at once. While the file `SLOW` holds 1, it then computes so much that a run outlasts the search.
-/// Its system calls are the same either way.
+/// Violates an assertion at once. While the file `SLOW` holds 1, each virtual millisecond then takes at least 20 ms of real time, so
+/// a run outlasts the search on any machine. The supervisor sees the same system calls either way.
 #[apply(role!)]
-fn computing_server() {
+fn slow_server() {
     let switch = fs::File::open(env::var("SLOW").expect("a path")).expect("a file");
     let assertion = json!({"antithesis_assert": {"id": "sorted", "display_type": "Always", "hit": true, "condition": false}});
     let output = env::var("ANTITHESIS_SDK_LOCAL_OUTPUT").expect("a path");
@@ -28,16 +27,16 @@ fn computing_server() {
         let mut byte = [0];
         switch.read_exact_at(&mut byte, 0).expect("a byte");
         if byte == *b"1" {
-            black_box((0..6_000_000_u64).map(black_box).sum::<u64>());
+            (0..1000).for_each(|_| paxosctl_sim::guest::yield_to_devices());
         }
         thread::sleep(Duration::from_millis(1));
     }
 }
 
 /// Writes the plan of a slow server, and returns its file `SLOW` too.
-fn computing_plan() -> (Workdir, fs::File) {
+fn slow_plan() -> (Workdir, fs::File) {
     let workdir = Workdir::new();
-    write_plan(&workdir, "computing_server", 0);
+    write_plan(&workdir, "slow_server", 0);
     let plan = read(&workdir, "", "plan.yaml").replace("env: {", "env: {SLOW: \"{here}/slow\", ");
     workdir.write_file("plan.yaml", &plan);
     let switch = fs::File::options()
@@ -50,7 +49,7 @@ fn computing_plan() -> (Workdir, fs::File) {
 #[apply(slow!)]
 fn an_interrupted_run_is_repeated_without_a_comparison() {
     require(&[Need::Disks]);
-    let (workdir, switch) = computing_plan();
+    let (workdir, switch) = slow_plan();
     let arguments = ["run", "--sim", "plan.yaml", "--out", "first"];
     let (run, _) = spawn_until_stderr(&workdir, &arguments, "clock", 1);
     kill(Pid::from_raw(run.id() as i32), Signal::SIGINT).expect("a process");
@@ -64,7 +63,7 @@ fn an_interrupted_run_is_repeated_without_a_comparison() {
 #[apply(slow!)]
 fn a_cancelled_run_with_a_violation_is_repeated_in_full() {
     require(&[Need::Disks]);
-    let (workdir, switch) = computing_plan();
+    let (workdir, switch) = slow_plan();
     // An unoptimized supervisor takes long to read the functions of this test program.
     let command =
         "explore --sim --no-coverage plan.yaml --for 10s --fail-fast --no-shrink --report=json";
