@@ -48,7 +48,7 @@ pub use tracer::{ClockCoverage, ClockSet, ClockSetting};
 /// Items that paxosctl's own crates share. **They are no part of the API.**
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::disk::{release_killed_threads, set_disk_rules};
+    pub use crate::disk::{copy_as_own, release_killed_threads, set_disk_rules};
     pub use crate::net::dns::{Directory, LookupFault, LookupHits};
     pub use crate::net::network::{address_of, set_directory, take_lookup_hits};
 }

@@ -18,7 +18,15 @@ use super::xattr;
 
 /// Copies a file or a directory to `to`, which must not exist unless both are directories.
 pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    copy_entry(from, to, &mut BTreeMap::new())
+    TreeCopy::new(true).copy_entry(from, to)
+}
+
+/// Copies a directory's contents into `to`. The copies belong to the caller, also if that is root.
+///
+/// # Errors
+/// Something cannot be read or created.
+pub fn copy_as_own(from: &Path, to: &Path) -> io::Result<()> {
+    TreeCopy::new(false).copy_entry(&from.join("."), to)
 }
 
 /// The entries of a directory in the order of copying. That order decides the inode numbers, which a simulation must repeat.
@@ -29,28 +37,46 @@ pub(crate) fn sorted_names(dir: &Path) -> io::Result<Vec<OsString>> {
     Ok(names)
 }
 
-/// `copies` has the first copy of each inode with several links.
-fn copy_entry(from: &Path, to: &Path, copies: &mut BTreeMap<u64, PathBuf>) -> io::Result<()> {
-    let metadata = fs::symlink_metadata(from)?;
-    if metadata.is_dir() {
-        fs::create_dir_all(to)?;
-        for name in sorted_names(from)? {
-            copy_entry(&from.join(&name), &to.join(&name), copies)?;
+struct TreeCopy {
+    keeps_owners: bool,
+    /// The first copy of each inode with several links.
+    copies: BTreeMap<u64, PathBuf>,
+}
+
+impl TreeCopy {
+    fn new(keeps_owners: bool) -> TreeCopy {
+        TreeCopy {
+            keeps_owners,
+            copies: BTreeMap::new(),
         }
-    } else if let Some(first) = copies.get(&metadata.ino()) {
-        return fs::hard_link(first, to);
-    } else if metadata.is_symlink() {
-        symlink(fs::read_link(from)?, to)?;
-    } else if metadata.is_file() {
-        copy_data(&File::open(from)?, &File::create_new(to)?, metadata.len())?;
-    } else {
-        let kind = SFlag::from_bits_truncate(metadata.mode());
-        mknod(to, kind, Mode::S_IRWXU, metadata.rdev())?;
     }
-    if !metadata.is_dir() && metadata.nlink() > 1 {
-        copies.insert(metadata.ino(), to.to_owned());
+
+    fn copy_entry(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+        let metadata = fs::symlink_metadata(from)?;
+        if metadata.is_dir() {
+            fs::create_dir_all(to)?;
+            for name in sorted_names(from)? {
+                self.copy_entry(&from.join(&name), &to.join(&name))?;
+            }
+        } else if let Some(first) = self.copies.get(&metadata.ino()) {
+            return fs::hard_link(first, to);
+        } else if metadata.is_symlink() {
+            symlink(fs::read_link(from)?, to)?;
+        } else if metadata.is_file() {
+            copy_data(&File::open(from)?, &File::create_new(to)?, metadata.len())?;
+        } else {
+            let kind = SFlag::from_bits_truncate(metadata.mode());
+            mknod(to, kind, Mode::S_IRWXU, metadata.rdev())?;
+        }
+        if !metadata.is_dir() && metadata.nlink() > 1 {
+            self.copies.insert(metadata.ino(), to.to_owned());
+        }
+        if self.keeps_owners {
+            // An ordinary user cannot set other owners.
+            let _ = lchown(to, Some(metadata.uid()), Some(metadata.gid()));
+        }
+        copy_attributes(from, to, &metadata)
     }
-    copy_attributes(from, to, &metadata)
 }
 
 fn copy_data(mut from: &File, mut to: &File, length: u64) -> io::Result<()> {
@@ -68,14 +94,13 @@ fn copy_data(mut from: &File, mut to: &File, length: u64) -> io::Result<()> {
 }
 
 fn copy_attributes(from: &Path, to: &Path, metadata: &Metadata) -> io::Result<()> {
-    // An ordinary user cannot set other owners, nor every attribute.
-    let _ = lchown(to, Some(metadata.uid()), Some(metadata.gid()));
     let names = xattr::list(from).unwrap_or_default();
     for name in names
         .split(|byte| *byte == 0)
         .filter(|name| !name.is_empty())
     {
         let name = OsStr::from_bytes(name);
+        // An ordinary user cannot set every attribute.
         let _ = xattr::get(from, name).and_then(|value| xattr::set(to, name, &value, 0));
     }
     if !metadata.is_symlink() {

@@ -43,6 +43,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+pub use copy::copy_as_own;
 pub(crate) use copy::{copy as copy_exactly, sorted_names};
 pub use diff::LostChange;
 pub use durability::{Condition, CrashChoice, Scenario};

@@ -21,7 +21,7 @@ use paxosctl_tables::ServerId;
 
 use super::client_access::tls_files;
 use super::image::Images;
-use crate::program::backend::common::programs::{program_paths, search_path, unhosted_command};
+use crate::program::backend::common::programs::{program_paths, search_path};
 use crate::program::clients::answer_pointer::PointerEvidence;
 use crate::program::clients::jsonl::LEADER_KEY_ENV;
 use crate::program::process::nth_address;
@@ -80,18 +80,7 @@ pub fn restore_data(plan: &Plan, nodes: &Path, from: &Path) -> std::io::Result<(
 /// Copies a directory's contents into another, which is created.
 fn copy_into(from: &Path, to: &Path) -> std::io::Result<()> {
     private_fs::make_dir(to)?;
-    let mut copy = unhosted_command("cp");
-    let copied = copy
-        .args(["-a", "--no-preserve=ownership"])
-        .arg(from.join("."))
-        .arg(to)
-        .output()?;
-    match copied.status.success() {
-        true => Ok(()),
-        false => Err(std::io::Error::other(String::from_utf8_lossy(
-            &copied.stderr,
-        ))),
-    }
+    paxosctl_hosts::internal::copy_as_own(from, to)
 }
 
 /// Names and addresses of all nodes of a plan.
