@@ -192,3 +192,37 @@ fn a_forbidden_ptrace_is_named_before_the_run() {
         );
     }
 }
+
+/// The check of `jdk:17` runs outside the sandboxes, as Maelstrom nodes do. A JVM there would leave a directory for later runs to find.
+#[apply(slow!)]
+fn a_jvm_outside_the_sandboxes_leaves_nothing_in_the_machines_tmp() {
+    let workdir = build_probe("");
+    let perf_data = tempfile::Builder::new()
+        .prefix("hsperfdata_")
+        .tempdir_in("/tmp");
+    let perf_data = perf_data.expect("a directory").path().to_owned();
+    let java = format!(
+        "#!/bin/sh\nmkdir {}\necho java.base@17\necho jdk.compiler@17\n",
+        perf_data.display()
+    );
+    workdir.write_script("java", &java);
+    let plan = PLAN.replace("system:\n", "system:\n  needs: {'jdk:17': install a JDK}\n");
+    workdir.write_file("plan.yaml", &plan);
+    let runs =
+        "PATH=$PWD:$PATH; paxosctl run --sim plan.yaml --out first; paxosctl run --sim first";
+    let output = workdir.shell(runs).output().expect("a shell");
+    let was_left = std::fs::remove_dir(&perf_data).is_ok();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(printed.contains("the replay is identical"), "{printed}");
+    assert!(!was_left);
+}
+
+#[apply(slow!)]
+fn saved_data_is_restored_without_gnu_cp() {
+    let workdir = build_probe("");
+    workdir.write_script("cp", "#!/bin/sh\nexit 1\n");
+    let up = "mkdir -p saved/s1/wal && echo entry > saved/s1/wal/log && PATH=$PWD:$PATH paxosctl up plan.yaml --on saved -d && \
+              grep -rq --include log entry .paxosctl; found=$?; paxosctl down; exit $found";
+    let output = workdir.shell(up).output().expect("a shell");
+    assert!(output.status.success(), "{output:?}");
+}

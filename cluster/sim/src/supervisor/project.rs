@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::machine::Machine;
+use super::machine::{Machine, NodeId, ROOT};
 use crate::mount_table::unescape;
 
 pub struct Project {
@@ -51,7 +51,11 @@ pub fn inode_of(path: &str) -> u64 {
 }
 
 impl Machine {
-    pub fn is_hidden(&self, path: &str) -> bool {
-        path.contains("/__pycache__") && self.project.as_ref().is_some_and(|it| it.contains(path))
+    /// Whether a path is one at which a language runtime keeps files between runs. A replay on another machine would not find them.
+    pub fn is_hidden(&self, node: NodeId, path: &str) -> bool {
+        let is_in_project = || self.project.as_ref().is_some_and(|it| it.contains(path));
+        // Sandboxes have their own `/tmp`.
+        (path.contains("/__pycache__") && is_in_project())
+            || (node == ROOT && path.starts_with("/tmp/hsperfdata_"))
     }
 }

@@ -165,7 +165,7 @@ impl Machine {
             entry.flags = AT_SYMLINK_NOFOLLOW;
             let path = call.tid.read_string(entry.path)?;
             self.recorder.data(self.now, &path);
-            if self.is_hidden(&String::from_utf8_lossy(&path)) {
+            if self.is_hidden(call.node, &String::from_utf8_lossy(&path)) {
                 return Err(Errno::EROFS);
             }
         }

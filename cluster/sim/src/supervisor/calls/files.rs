@@ -140,7 +140,7 @@ impl Machine {
         flags: i32,
     ) -> nix::Result<()> {
         self.recorder.trace(self.now, format_args!("  {path:?}"));
-        if self.is_hidden(path) {
+        if self.is_hidden(call.node, path) {
             return Err(Errno::ENOENT);
         }
         match flags & libc::O_ACCMODE {

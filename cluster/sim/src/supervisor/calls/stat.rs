@@ -236,7 +236,7 @@ impl Machine {
     fn execute_stat(&mut self, call: &Call, target: Target) -> nix::Result<()> {
         self.execute(call, call.name, &[])?;
         let path = call.tid.read_string(target.path).unwrap_or_default();
-        if self.is_hidden(&String::from_utf8_lossy(&path)) {
+        if self.is_hidden(call.node, &String::from_utf8_lossy(&path)) {
             Err(Errno::ENOENT)
         } else {
             Ok(())
