@@ -179,6 +179,28 @@ fn a_simulation_tells_data_in_the_layer_from_what_the_startup_wrote() {
 }
 
 #[apply(slow!)]
+fn a_simulation_sees_mappings_and_tells_an_open_file_from_one_that_is_read() {
+    require(&[Need::Program("cc")]);
+    for (mode, code, text) in [
+        ("append", PASS, "power_off s1"),
+        ("truncate-and-map", PASS, "power_off s1"),
+        ("map", INCONCLUSIVE, "data in / (seeded),"),
+        ("pread", INCONCLUSIVE, "data in / (seeded),"),
+    ] {
+        let script = format!("/writer {mode} /seeded & sleep 0.1; exec {REDIS}");
+        let keys = format!("command: [sh, -c, \"{script}\"], volumes: [\"./writer:/writer:ro\"]");
+        let site = Site::compose(&keys, "", POWER_OFF);
+        site.0
+            .write_file("writer.c", include_str!("storage_writer.c"));
+        let mut compile = site
+            .0
+            .shell("cc -static -Wall -Wextra -Werror -o writer writer.c");
+        assert!(compile.status().expect("cc").success());
+        site.expect(&["run", "--sim"], code, text);
+    }
+}
+
+#[apply(slow!)]
 fn a_simulation_finds_data_in_a_shared_directory_of_the_project() {
     let script = format!(
         "cat /store/slot; (while sleep 0.1; do echo 1 1<> /store/slot; done) & exec {REDIS}"

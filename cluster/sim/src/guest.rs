@@ -338,12 +338,13 @@ pub fn on_sync(path: &OsStr, attribute: &str) {
     );
 }
 
-/// Declares that the subjects in this network namespace run in an image, whose overlay has this upper directory. Outside a simulation, it
-/// does nothing.
-pub fn declare_layer(upper_dir: &OsStr) {
+/// Declares that the subjects in this network namespace run in an image: in an overlay with this upper directory, or else in this copy.
+/// Outside a simulation, it does nothing.
+pub fn declare_layer(upper_dir: &OsStr, copy_dir: &OsStr) {
     if is_simulated() {
-        let path = [upper_dir.as_encoded_bytes(), b"\0"].concat();
-        let _ = hypercall(request::DECLARE_LAYER, [path.as_ptr() as u64, 0, 0]);
+        let paths = [upper_dir, copy_dir].map(|path| [path.as_encoded_bytes(), b"\0"].concat());
+        let [upper_dir, copy_dir] = paths.each_ref().map(|path| path.as_ptr() as u64);
+        let _ = hypercall(request::DECLARE_LAYER, [upper_dir, copy_dir, 0]);
     }
 }
 

@@ -6,7 +6,8 @@ system:
     count: 1
     image: ./image.tar
     volumes: [/data]
-    start: "/bin/busybox sh -ec '/bin/busybox stat -c %Y /bin/id_server; echo >>/data/starts; /bin/busybox sync; exec /bin/id_server $(/bin/busybox wc -l </data/starts)000'"
+    start: >
+      /bin/busybox sh -ec '/bin/busybox stat -c "%X %Y %Z %s %b %h" /bin /bin/id_server; echo >>/data/starts; /bin/busybox sync; exec /bin/id_server $(/bin/busybox wc -l </data/starts)000'
     ready: {tcp: 7000}
   clients: {speaks: lines}
   workloads: [unique-ids]

@@ -187,7 +187,7 @@ fn populate_volume(
 fn mount_overlay(root: &RootSetup) -> io::Result<bool> {
     let [upper, work, whole] = [UPPER, "work", COPY].map(|name| root.layer.join(name));
     let is_new = !upper.exists();
-    paxosctl_sim::guest::declare_layer(upper.as_os_str());
+    paxosctl_sim::guest::declare_layer(upper.as_os_str(), whole.as_os_str());
     fs::create_dir_all(ROOTFS)?;
     if !whole.exists() {
         // `volatile` leaves a marker there that prevents remounting.

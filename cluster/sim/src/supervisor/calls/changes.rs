@@ -307,6 +307,10 @@ impl Machine {
     }
 
     pub(super) fn set_file_times(&mut self, call: &Call) -> Answer {
+        // The copy of an image must have no more recorded times than an overlay has.
+        if call.is_harness && self.nodes[call.node].files.layer.is_some() {
+            return Ok(Outcome::Native);
+        }
         let (target, address) = match call.name {
             utime | utimes => (Target::path(call, 0), call.args[1]),
             futimesat => (Target::at(call, 0), call.args[2]),

@@ -9,6 +9,7 @@ use nix::time::ClockId;
 
 use super::Call;
 use super::time::{TIMESPEC, encode};
+use super::usage::Usage;
 use crate::supervisor::clock::ClockKind;
 use crate::supervisor::machine::{Machine, NodeId, ROOT};
 
@@ -29,9 +30,7 @@ pub struct Times {
     pub born: Option<Timestamp>,
     /// `modified` without the node's clock skew, for the harness.
     pub truly_modified: Option<Timestamp>,
-    /// When a subject in an image last opened the file for reading, without clock skew. The harness takes that for the access time, because
-    /// most reads are not intercepted.
-    pub truly_opened: Option<Timestamp>,
+    pub usage: Usage,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -118,13 +117,13 @@ impl Machine {
             .copied()
     }
 
-    /// Records that a subject opened this file for reading. Only files that subjects have changed can hold their data.
-    pub(super) fn record_read(&mut self, call: &Call, file: Identity) {
-        let now = encode(self.read_clock(ROOT, ClockKind::Wall), TIMESPEC);
-        let key = self.times_key(call.node, file);
-        if let Some(times) = self.file_times.times.get_mut(&key) {
-            times.truly_opened = Some(now);
-        }
+    /// The times of a file that a subject has changed, if the file outlasts its node.
+    pub(super) fn lasting_times(&mut self, node: NodeId, file: Identity) -> Option<&mut Times> {
+        let key = self.times_key(node, file);
+        self.file_times
+            .times
+            .get_mut(&key)
+            .filter(|_| key.1 == ROOT)
     }
 
     pub(super) fn touch(&mut self, call: &Call, file: Identity, change: Change) -> &mut Times {

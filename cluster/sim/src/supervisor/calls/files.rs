@@ -70,7 +70,7 @@ impl Machine {
                 return Ok(Outcome::Native);
             }
             let fd = self.execute(call, call.name, &[])?;
-            self.note_access(call, fd, flags);
+            self.record_open(call, fd, flags)?;
             return Ok(Outcome::Return(fd));
         }
         let before = self.status(call, target);
@@ -98,7 +98,7 @@ impl Machine {
             }
             fd => fd?,
         };
-        self.note_access(call, fd, flags);
+        self.record_open(call, fd, flags)?;
         match before {
             _ if call.is_harness => {}
             Some(_) if has(libc::O_TMPFILE) => {
@@ -115,20 +115,6 @@ impl Machine {
             }
         }
         Ok(Outcome::Return(fd))
-    }
-
-    fn is_in_image(&self, call: &Call) -> bool {
-        !call.is_harness && self.nodes[call.node].files.layer.is_some()
-    }
-
-    /// The harness looks for data that the programs of an image store outside their disk, and read back.
-    fn note_access(&mut self, call: &Call, fd: u64, flags: i32) {
-        if self.is_in_image(call)
-            && let Some(file) = self.identify(call, Target::fd(fd))
-            && flags & (libc::O_WRONLY | libc::O_TRUNC) == 0
-        {
-            self.record_read(call, file);
-        }
     }
 
     /// Records the file as an input of the run, and prepares for its kind of I/O.
@@ -237,6 +223,7 @@ impl Machine {
         }
         if !call.writes() {
             self.threads[call.thread].polls = 0;
+            self.record_read(call, file);
             if file[0] == self.nodes[call.node].files.memory_device {
                 self.refresh_view(call);
             }

@@ -92,8 +92,9 @@ impl Machine {
                 });
             }
             request::DECLARE_LAYER => {
-                let upper_dir = OsString::from_vec(call.tid.read_string(first)?);
-                self.nodes[call.node].files.layer = Some(Layer::new(upper_dir.into()));
+                let path = |address| call.tid.read_string(address).map(OsString::from_vec);
+                let layer = Layer::new(path(first)?.into(), path(second)?.into());
+                self.nodes[call.node].files.layer = Some(layer);
             }
             request::RELEASE => {
                 for id in self

@@ -1,10 +1,11 @@
 //! Finds the file in an overlay's upper directory that backs a file of an image.
 //!
 //! Subjects see the overlay, whose device and inode numbers change with each mount. The harness looks for data in the upper directory.
+//! Where the kernel cannot mount an overlay, subjects see a copy of the image, which must look the same.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::Call;
 use super::changes::Target;
@@ -14,14 +15,20 @@ use crate::supervisor::machine::Machine;
 /// The writable layer of a node's image.
 pub struct Layer {
     upper_dir: PathBuf,
+    /// It exists only in place of an overlay.
+    copy_dir: PathBuf,
+    /// The results of [`Machine::is_copy_of_image`].
+    copies: BTreeMap<Identity, bool>,
     /// By a file's identity in the overlay: that of its upper file, if it had one at the last lookup.
     upper_files: BTreeMap<Identity, Option<Identity>>,
 }
 
 impl Layer {
-    pub fn new(upper_dir: PathBuf) -> Layer {
+    pub fn new(upper_dir: PathBuf, copy_dir: PathBuf) -> Layer {
         Layer {
             upper_dir,
+            copy_dir,
+            copies: BTreeMap::new(),
             upper_files: BTreeMap::new(),
         }
     }
@@ -50,12 +57,31 @@ impl Machine {
         }
         let path = self.canonical_path(call, target);
         if let Some(layer) = &mut self.nodes[call.node].files.layer {
-            let upper = path.and_then(|path| {
-                let inside = path.strip_prefix('/')?;
-                layer.upper_dir.join(inside).symlink_metadata().ok()
-            });
-            let upper = upper.map(|found| [found.dev(), found.ino()]);
+            let upper = path.and_then(|path| identify_below(&layer.upper_dir, &path));
             layer.upper_files.insert(file, upper);
         }
     }
+
+    /// Whether a file of the run's directory belongs to the copy of the caller's image, and not to a volume.
+    pub(super) fn is_copy_of_image(&mut self, call: &Call, target: Target, file: Identity) -> bool {
+        let layer = self.nodes[call.node].files.layer.as_ref();
+        let Some(layer) = layer.filter(|layer| !call.is_harness && layer.copy_dir.exists()) else {
+            return false;
+        };
+        if let Some(&is_copy) = layer.copies.get(&file) {
+            return is_copy;
+        }
+        let path = self.canonical_path(call, target);
+        let layer = self.nodes[call.node].files.layer.as_mut();
+        layer.zip(path).is_some_and(|(layer, path)| {
+            let is_copy = identify_below(&layer.copy_dir, &path) == Some(file);
+            *layer.copies.entry(file).or_insert(is_copy)
+        })
+    }
+}
+
+fn identify_below(dir: &Path, absolute_path: &str) -> Option<Identity> {
+    let found = dir.join(absolute_path.strip_prefix('/')?);
+    let found = found.symlink_metadata().ok()?;
+    Some([found.dev(), found.ino()])
 }

@@ -25,8 +25,12 @@ impl Machine {
         let address = self.execute_mmap(call)?;
         match call.int(3) & (MAP_ANONYMOUS | MAP_SHARED) {
             // A write to a shared mapping makes no call. It is taken to happen now, and before each `msync`.
-            MAP_SHARED if call.has_flag(2, libc::PROT_WRITE) => {
-                self.touch_target(call, Target::fd(call.args[4]), Change::Contents)
+            MAP_SHARED => {
+                let (fd, is_writable) = (call.args[4], call.has_flag(2, libc::PROT_WRITE));
+                if is_writable {
+                    self.touch_target(call, Target::fd(fd), Change::Contents);
+                }
+                self.record_shared_mapping(call, fd, is_writable);
             }
             0 if call.int(2) == libc::PROT_READ | libc::PROT_EXEC => {
                 self.note_code(call, address)?

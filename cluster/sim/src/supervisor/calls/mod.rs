@@ -28,6 +28,7 @@ mod stat;
 mod sync;
 mod time;
 mod timer;
+mod usage;
 mod views;
 
 use std::rc::Rc;

@@ -99,7 +99,8 @@ struct Location {
 impl Machine {
     fn locate(&mut self, call: &Call, target: Target, file: &Metadata) -> Location {
         let (kind, [device, _]) = (file.mode & libc::S_IFMT, file.identity);
-        let is_of_run = device == self.file_times.run_device;
+        let is_of_run = device == self.file_times.run_device
+            && !self.is_copy_of_image(call, target, file.identity);
         let is_transient = (matches!(kind, 0 | libc::S_IFIFO | libc::S_IFSOCK) && !is_of_run)
             || file.block == PROC_BLOCK
             || device == self.nodes[call.node].files.memory_device;
@@ -152,7 +153,7 @@ impl Machine {
         let times = self.times_of(call, identity).unwrap_or_default();
         let default_time = self.default_time(call, &file, location);
         let (accessed, modified) = if call.is_harness {
-            (times.truly_opened.or(Some([0, 0])), times.truly_modified)
+            times.for_harness(encode(self.read_clock(ROOT, ClockKind::Wall), TIMESPEC))
         } else {
             (times.accessed, times.modified)
         };
