@@ -52,10 +52,12 @@ impl TreeCopy {
     }
 
     fn copy_entry(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+        let name_source =
+            |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", from.display()));
         let metadata = fs::symlink_metadata(from)?;
         if metadata.is_dir() {
             fs::create_dir_all(to)?;
-            for name in sorted_names(from)? {
+            for name in sorted_names(from).map_err(name_source)? {
                 self.copy_entry(&from.join(&name), &to.join(&name))?;
             }
         } else if let Some(first) = self.copies.get(&metadata.ino()) {
@@ -63,7 +65,11 @@ impl TreeCopy {
         } else if metadata.is_symlink() {
             symlink(fs::read_link(from)?, to)?;
         } else if metadata.is_file() {
-            copy_data(&File::open(from)?, &File::create_new(to)?, metadata.len())?;
+            copy_data(
+                &File::open(from).map_err(name_source)?,
+                &File::create_new(to)?,
+                metadata.len(),
+            )?;
         } else {
             let kind = SFlag::from_bits_truncate(metadata.mode());
             mknod(to, kind, Mode::S_IRWXU, metadata.rdev())?;
