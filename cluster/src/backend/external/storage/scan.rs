@@ -35,6 +35,8 @@ const INCIDENTAL_PREFIXES: [&str; 7] = [
     "sem.",
     "erl_crash.",
 ];
+/// The history of a shell, and the index of SQLite's WAL, which also changes on reads.
+const INCIDENTAL_SUFFIXES: [&str; 2] = ["_history", "-shm"];
 const INCIDENTAL_STEMS: [&str; 9] = [
     "pid",
     "lock",
@@ -211,7 +213,9 @@ fn is_incidental(name: &str, is_dir: bool, is_only_store: bool) -> bool {
     let is_marker = INCIDENTAL_EXTENSIONS.contains(&extension) || INCIDENTAL_STEMS.contains(&stem);
     !is_dir
         && (CODE_EXTENSIONS.contains(&extension)
-            || name.ends_with("_history")
+            || INCIDENTAL_SUFFIXES
+                .iter()
+                .any(|suffix| name.ends_with(suffix))
             || (is_marker && !is_only_store))
 }
 
@@ -306,6 +310,7 @@ mod tests {
         write("before-the-run", "x", 50);
         write("generated.conf", "x", 250);
         write("kv.pid", "7", 150);
+        write("reference.db-shm", "index", 150);
         write("hsperfdata_kv/7", "x", 150);
         write("marker", "", 150);
         for name in 0..MANY_NAMES {
