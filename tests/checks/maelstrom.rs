@@ -29,6 +29,30 @@ fn test(workdir: &Workdir, workload: &str, more: &[&str], node_arguments: &[&str
     workdir.run(&arguments)
 }
 
+/// Nodes run without a sandbox, so what they leave on the machine could change a replay.
+#[apply(slow!)]
+fn a_simulated_node_leaves_no_temporary_files_or_bytecode() {
+    require(&[Need::Hosts]);
+    let (workdir, packages) = (Workdir::new(), Workdir::new());
+    packages.write_file("library.py", "");
+    let script = format!(
+        "#!/usr/bin/env python3\nimport runpy, sys, tempfile\nsys.path.append({:?})\nimport library\n\
+         print(tempfile.mkdtemp(), file=sys.stderr)\nrunpy.run_path({:?}, run_name='__main__')\n",
+        packages.path(),
+        node()
+    );
+    workdir.write_script("node", &script);
+    let plan = "version: 1\nsystem: {maelstrom: ./node unique-ids}\nworkload: unique-ids\ncluster: {servers: 1}\n\
+                traffic: [{at: 0s, for: 1s, load: {clients: 2, rate: 20/s}}]\n";
+    workdir.write_file("plan.yaml", plan);
+    let first = workdir.run(&["run", "--sim", "plan.yaml", "--out", "first"]);
+    first.expect_code(0);
+    assert!(!packages.path().join("__pycache__").exists());
+    let replay = workdir.run(&["run", "--sim", "first"]);
+    let printed = &replay.expect_code(0).stdout;
+    assert!(printed.contains("the replay is identical"), "{printed}");
+}
+
 /// Each workload, and the property that its buggy node violates.
 const WORKLOADS: [(&str, &str); 10] = [
     ("echo", "echoed"),

@@ -44,7 +44,10 @@ pub fn unhosted_command(program: impl AsRef<OsStr>) -> Command {
         command
             .env_clear()
             .env("PATH", search_path())
-            .env("HOME", paxosctl_sim::PRIVATE_DIR);
+            .env("HOME", paxosctl_sim::PRIVATE_DIR)
+            // A replay would find what the run has left on the machine.
+            .env("TMPDIR", paxosctl_sim::PRIVATE_DIR)
+            .env("PYTHONDONTWRITEBYTECODE", "1");
     }
     command
 }

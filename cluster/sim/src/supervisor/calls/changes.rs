@@ -164,10 +164,11 @@ impl Machine {
         for entry in &mut entries {
             entry.flags = AT_SYMLINK_NOFOLLOW;
             let path = call.tid.read_string(entry.path)?;
-            self.recorder.data(self.now, &path);
+            // A hidden path may contain the user's name.
             if self.is_hidden(call.node, &String::from_utf8_lossy(&path)) {
                 return Err(Errno::EROFS);
             }
+            self.recorder.data(self.now, &path);
         }
         let added = match call.name {
             link | linkat => Some(Change::Attributes),
