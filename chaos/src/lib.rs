@@ -1,7 +1,7 @@
 //! The engine of paxosctl: plans, schedules, the run loop, history, checks and reports.
 //!
 //! **This crate is internal and offers no API.** Any item may change in any release, and dependents must pin its exact
-//! version. The released API is `paxosctl-chaos`.
+//! version.
 //!
 //! Nothing here knows whether the cluster under test runs as processes or in simulation: it is reached through
 //! [`under_test::Backend`] alone.
@@ -11,7 +11,6 @@ pub mod chat;
 pub mod check;
 mod check_spec;
 pub mod checker;
-mod compat;
 pub mod explain;
 pub mod explore;
 pub mod external;

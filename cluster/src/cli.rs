@@ -29,7 +29,7 @@ pub use bench::{
     Baseline, BenchArgs, BenchCheckArgs, BenchCommand, BenchDiskArgs, BenchNetworkArgs,
     BenchSimArgs, CompareArgs, FailoverArgs, HistoryArgs, SoakArgs, StartupArgs, ThroughputArgs,
 };
-pub use check::{CheckArgs, FailedCasArg, HistoryModel, JepsenArgs, NilReadArg};
+pub use check::{CheckArgs, HistoryModel};
 pub use cluster::{ChatArgs, DiskArg, ExecArgs, LogsArgs, PsArgs, UpArgs};
 pub use compose::ComposeOptions;
 pub use coverage::CoverageArgs;
@@ -40,17 +40,14 @@ pub use inject::{ClusterArg, FaultCommand, MembersCommand};
 pub(crate) use inject::{link_hint, quoting_hint};
 pub use keep::KeepArgs;
 pub use maelstrom::{LatencyDist, MaelstromArgs, MaelstromCommand};
-pub use node::{
-    BalancerArgs, ClientArgs, CompanionArgs, NodeArgs, NodeCommand, OnDamageArg, ServerArgs,
-};
+pub use node::{CompanionArgs, NodeArgs, NodeCommand, OnDamageArg};
 pub(crate) use plan::PlanParser;
 pub use plan::{ExampleFor, PlanCommand};
-pub(crate) use report::ReportParser;
 pub use report::{Report, ReportArgs, ReportCommand, ReportKind};
 pub use runs::{CrashArgs, DebuggerArgs, RunArgs, SelftestArgs, SeriesArgs, ShrinkArgs};
 pub use shard::{Shard, ShardArg};
 pub use system::SystemCommand;
-pub use transactions::{Output, TransactionArgs};
+pub use transactions::Output;
 pub use watch::WatchArgs;
 
 use std::ffi::OsString;

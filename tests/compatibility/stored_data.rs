@@ -339,12 +339,3 @@ fn an_exploration_is_reported_and_merged_as_before() {
     let run = merged["findings"][0]["runs"][0].as_str().expect("a run");
     assert!(checks(&json(&["check", run], 1)).contains(&(&"lost".into(), &"violated".into())));
 }
-
-#[apply(fast!)]
-fn unsynced_formatter_keeps_its_signature() {
-    let text = paxosctl_chaos::under_test::describe_unsynced(120, &["log".to_owned()], 20);
-    assert_eq!(
-        text,
-        "120 unsynced bytes of log (20 of them older than 35 s)"
-    );
-}

@@ -253,8 +253,6 @@ fn relative_links_resolve() {
         "ARCHITECTURE.md",
         "plans/README.md",
         "chaos/judge/README.md",
-        "chaos/legacy/README.md",
-        "chaos/legacy/UPGRADING.md",
         "cluster/hosts/README.md",
     ];
     let mut links = 0;

@@ -72,9 +72,7 @@ const CRATES: [(&str, &[&str]); 8] = [
     ("cluster/hosts", &["text", "tables", "sim"]),
     (
         "cluster",
-        &[
-            "text", "tables", "node", "judge", "engine", "chaos", "hosts", "sim",
-        ],
+        &["text", "tables", "node", "judge", "engine", "hosts", "sim"],
     ),
 ];
 
@@ -155,20 +153,6 @@ fn shared_types_are_not_imported_through_the_chat() {
     assert_none(
         &offences(&without_tests("chaos/src"), &detours),
         "import them from paxosctl_text and paxosctl_tables",
-    );
-}
-
-/// Only the facades know the released types. In the program, they are the public paths at the root of the crate.
-#[apply(fast!)]
-fn the_product_does_not_use_the_facades() {
-    let mut program = without_tests("cluster/src");
-    program.retain(|(path, _)| path != "cluster/src/lib.rs");
-    for (_, text) in &mut program {
-        *text = text.replace("crate::program", "").replace("(crate)", "");
-    }
-    assert_none(
-        &offences(&program, &["paxosctl_chaos", "crate::"]),
-        "use paxosctl_engine and crate::program",
     );
 }
 

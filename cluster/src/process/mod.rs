@@ -23,7 +23,7 @@ pub use dir_lock::{is_in_use, lock_dir};
 pub use handle::{Process, ProcessState, SIGNAL_TIMEOUT};
 pub use hosts::{NodeHosts, is_packet_rule, nth_address};
 pub use memory::{MemoryUsage, boot_id};
-pub use parent_death::{RELEASED_FILE, TieError, die_with_parent, tie_before_exec};
+pub use parent_death::{RELEASED_FILE, die_with_parent, tie_before_exec};
 pub use paxosctl_hosts::process::{Identity, ProcStat, close_inherited, open_files};
 pub use tail::{FileWatcher, Tail, last_lines, lines_from};
 pub use teardown::{Leftover, tear_down};

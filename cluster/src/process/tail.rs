@@ -81,11 +81,6 @@ impl Tail {
             self.partial.extend_from_slice(rest);
         }
     }
-
-    /// The last line, if the file ends without a line end.
-    pub fn unfinished(&self) -> Option<&[u8]> {
-        (!self.partial.is_empty()).then_some(&self.partial)
-    }
 }
 
 /// The last `count` non-blank lines of a text file. Empty if it cannot be read.
@@ -284,7 +279,6 @@ mod tests {
         append(&path, "one\ntw");
         let mut tail = Tail::from_start(&path).expect("open");
         assert_eq!(texts(&mut tail), ["one"]);
-        assert_eq!(tail.unfinished(), Some(&b"tw"[..]));
         append(&path, "o\n\nthree\n");
         assert_eq!(texts(&mut tail), ["two", "", "three"]);
         assert_eq!(texts(&mut tail), [""; 0]);

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use paxosctl::state::FaultRecord;
-use paxosctl_chaos::history::{HistoryWriter, Line};
-use paxosctl_chaos::plan::{Plan, emit};
-use paxosctl_chaos::report::CountedResult;
+use paxosctl_engine::history::{HistoryWriter, Line};
+use paxosctl_engine::plan::{Plan, emit};
+use paxosctl_engine::result::RunResult;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -60,14 +60,13 @@ fn assert_round_trip<T: Serialize + DeserializeOwned>(stored: &str, file: &str) 
 fn plans_are_written_as_stored() {
     for (file, text) in stored("plan.json", SAVED_RUNS) {
         assert_round_trip::<Plan>(&text, &file);
-        assert_round_trip::<paxosctl_engine::plan::Plan>(&text, &file);
     }
 }
 
 #[apply(fast!)]
 fn results_are_written_as_stored() {
     for (file, text) in stored("result.json", SAVED_RUNS) {
-        let result = CountedResult::from_json(&text).expect(&file);
+        let result = RunResult::from_json(&text).expect(&file);
         let mut written = serde_json::to_value(&result).expect("JSON");
         // That release had no titles for these checks.
         for check in written["checks"].as_array_mut().expect("checks") {
@@ -87,7 +86,6 @@ fn history_lines_are_written_as_stored() {
     for (file, text) in stored("history.jsonl", SAVED_RUNS) {
         for stored in text.lines() {
             assert_round_trip::<Line>(stored, &file);
-            assert_round_trip::<paxosctl_engine::history::Line>(stored, &file);
             // A run's own reader and writer bypass serde for some lines.
             let mut writer = HistoryWriter::new(Vec::new());
             let line = Line::read(stored.as_bytes()).expect("a line");
@@ -171,8 +169,6 @@ fn stored_plans_keep_their_settings() {
         let json = json.expect("a plan");
         let plan: Plan = serde_json::from_slice(&json).expect(run);
         let yaml = emit::yaml(&plan);
-        let working = serde_json::from_slice(&json).expect(run);
-        assert_eq!(paxosctl_engine::plan::emit::yaml(&working), yaml);
         for setting in settings {
             assert!(yaml.contains(setting), "no `{setting}` in\n{yaml}");
         }

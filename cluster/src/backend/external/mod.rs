@@ -61,20 +61,19 @@ mod under_test;
 mod watches;
 mod worker;
 
-pub use super::common::programs::{
-    find_program, is_installed, is_program, missing_programs, search_path,
-};
+pub use super::common::programs::{find_program, is_installed, missing_programs, search_path};
 pub(crate) use file_operations::file_operations;
 pub(crate) use image::fetch_images;
 pub use image::{check_pinned, pin_images};
-pub use malformed_log::MALFORMED_PREFIX;
 pub(crate) use node_map::{OWN_SERVER, is_layer};
 pub use node_map::{remove_data, restore_data};
 pub(crate) use published_ports::{PublishRequest, PublishTarget};
-pub use smoke_test::{Death, SmokeCluster};
+pub use smoke_test::SmokeCluster;
 pub use start::{InitialData, StartError};
-pub use startup_progress::{NotReadyInfo, still_waiting};
-pub use status::{EnterInfo, NodeSummary, ProcessStatus, ServerStatus, SystemStatus};
+pub use startup_progress::still_waiting;
+#[cfg(test)]
+pub use status::ProcessStatus;
+pub use status::{EnterInfo, NodeSummary, ServerStatus, SystemStatus};
 
 use std::collections::BTreeMap;
 use std::io;

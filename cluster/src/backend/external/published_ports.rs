@@ -13,7 +13,7 @@ const LISTEN: &str = "0A";
 
 /// A value of `--publish`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PublishRequest {
+pub enum PublishRequest {
     /// Every port on which a server listens.
     Listening,
     Port(PublishedPort),
