@@ -24,7 +24,7 @@ if [ -e "$above/fail-$name" ]; then
     echo "cannot listen: no such luck" >&2
     exit 3
 fi
-trap 'event "\"links\",\"generation\":$(generation)"' USR1
+trap 'event "\"links\",\"generation\":$(generation)"' URG
 trap '[ -e "$above/deaf-$name" ] || { event "\"stopping\",\"reason\":\"told to\""; exit 0; }' TERM
 event "\"started\",\"pid\":$$,\"links\":$(generation)"
 if [ -e "$above/over-$name" ]; then
@@ -44,7 +44,7 @@ case $kind in
     client)
         # Traps wait while bash reads, and a read that times out breaks them off. So a child reads.
         {
-            trap '' USR1
+            trap '' URG
             event "\"joined\",\"client\":5,\"name\":\"$name\",\"server\":1"
             id=0
             while IFS= read -r line && [ "$line" != '"leave"' ]; do

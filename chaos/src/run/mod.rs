@@ -446,6 +446,9 @@ impl Run<'_> {
             true => self.backend.gather_into(until, &mut observed),
             false => self.backend.poll_into(until, &mut observed),
         }
+        if self.is_changing_members() {
+            self.track_reconfig(&observed);
+        }
         for observation in observed.drain(..) {
             self.triggers.observe(&observation);
             let acked = self.tracker.counts().1;

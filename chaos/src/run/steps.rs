@@ -288,7 +288,9 @@ impl Run<'_> {
         let own = step(key.1, nodes)?;
         let running = self.jobs.iter();
         let running = running.filter_map(|job| Some((job.task()?, job.nodes(), job.stage())));
-        // Membership changes run in the background, and so does their queue.
+        let starting = self.starting_reconfigs();
+        let running = running.chain(starting.map(|(task, nodes)| (task, nodes, Stage::InProgress)));
+        // Otherwise membership changes run in the background, and so does their queue.
         let earlier = self.steps.open.range(..key).rev();
         let queued =
             earlier

@@ -268,6 +268,17 @@ pub trait Backend {
         None
     }
 
+    /// The changes that the pending membership change has made since [`Backend::apply`] returned. Its
+    /// [`Observation::MembersChanged`] begins with them.
+    fn reconfig_changes(&self) -> &[NodeChange] {
+        &[]
+    }
+
+    /// Gives up the pending membership change, and returns all its changes since [`Backend::apply`] returned.
+    fn abandon_reconfig(&mut self) -> Vec<NodeChange> {
+        Vec::new()
+    }
+
     /// The fatal error that keeps the cluster from running, if any. The run then ends without a verdict.
     fn failure(&self) -> Option<BackendError> {
         None
@@ -414,11 +425,11 @@ pub enum NodeChange {
     Resumed { node: String },
     /// The node reported that this generation of the link rules is in force.
     Links { node: String, generation: u64 },
-    /// The node is down or paused and loads the rules when it comes back.
+    /// The node is down, paused, starting or exiting, and loads the rules when it comes back.
     LinksLater { node: String, generation: u64 },
     /// The server reported that this generation of its disk and clock rules is in force.
     Machine { node: String, generation: u64 },
-    /// The server is down or paused and loads the rules when it comes back.
+    /// The server is down, paused, starting or exiting, and loads the rules when it comes back.
     MachineLater { node: String, generation: u64 },
     /// The server's clock was set. Its offsets from real time before and after were measured on the server's host, in
     /// microseconds.

@@ -110,14 +110,18 @@ pub fn lines_from(path: &Path, offset: u64, max_bytes: u64) -> Vec<String> {
         .collect()
 }
 
-/// A file for the thread to follow.
-type FollowRequest<Key> = (Key, Tail, WatchDescriptor);
+/// A request to the watcher's thread.
+enum Request<Key> {
+    Follow(Key, Tail, WatchDescriptor),
+    /// Read every file, and then drop the sender.
+    CatchUp(Sender<()>),
+}
 
 /// One thread that follows any number of growing files.
 #[derive(Debug)]
 pub struct FileWatcher<Key> {
     inotify: Arc<Inotify>,
-    requests: Option<Sender<FollowRequest<Key>>>,
+    requests: Option<Sender<Request<Key>>>,
     wake: UnixStream,
     thread: Option<JoinHandle<()>>,
 }
@@ -164,13 +168,24 @@ impl<Key: Clone + Send + 'static> FileWatcher<Key> {
         let watch = (self.inotify)
             .add_watch(path, AddWatchFlags::IN_MODIFY)
             .map_err(explain_limit)?;
+        self.request(Request::Follow(key, tail, watch));
+        Ok(())
+    }
+
+    /// Returns once every line that was written before this call has been delivered.
+    pub(crate) fn catch_up(&mut self) {
+        let (done, is_done) = channel();
+        self.request(Request::CatchUp(done));
+        let _ = is_done.recv();
+    }
+
+    fn request(&mut self, request: Request<Key>) {
         // If the thread has exited, nobody is listening either.
         if let Some(requests) = &self.requests
-            && requests.send((key, tail, watch)).is_ok()
+            && requests.send(request).is_ok()
         {
             let _ = self.wake.write_all(b"!");
         }
-        Ok(())
     }
 }
 
@@ -200,7 +215,7 @@ impl<Key> Drop for FileWatcher<Key> {
 fn watch<Key>(
     inotify: &Inotify,
     mut woken: UnixStream,
-    incoming: &Receiver<FollowRequest<Key>>,
+    incoming: &Receiver<Request<Key>>,
     lines: &mut impl FnMut(&Key, &mut Tail) -> bool,
 ) -> io::Result<()> {
     let mut files: Vec<(Key, Tail)> = Vec::new();
@@ -220,7 +235,12 @@ fn watch<Key>(
         while woken.read(&mut scratch).is_ok_and(|count| count > 0) {}
         loop {
             match incoming.try_recv() {
-                Ok((key, mut tail, watch)) => {
+                Ok(Request::CatchUp(_done)) => {
+                    if !files.iter_mut().all(|(key, tail)| lines(key, tail)) {
+                        return Ok(());
+                    }
+                }
+                Ok(Request::Follow(key, mut tail, watch)) => {
                     if !lines(&key, &mut tail) {
                         return Ok(());
                     }

@@ -11,7 +11,7 @@ use super::admission::{ConnAdmission, ListenerIdentity};
 use super::link_filter::LinkFilter;
 use super::net::Connection;
 use super::outbox::Outbox;
-use super::process::{self, ControlSignal};
+use super::process::{self, ControlSignal, ControlSignals};
 use super::queue_budget::QueueBudget;
 use super::reporter::Reporter;
 use super::serve_conn::{ConnContext, ConnEvent, serve_conn};
@@ -52,13 +52,15 @@ struct Shared {
 /// Runs a balancer until SIGTERM or a failure.
 pub fn run_balancer(config: BalancerConfig) -> Result<(), NodeError> {
     let reporter = Reporter;
+    let signals = process::listen_for_signals()?;
     let filter = process::start_up("balancer", &config.dir, Vec::new(), reporter);
-    process::runtime()?.block_on(serve(config, filter, reporter))
+    process::runtime()?.block_on(serve(config, filter, signals, reporter))
 }
 
 async fn serve(
     config: BalancerConfig,
     filter: LinkFilter,
+    mut signals: ControlSignals,
     reporter: Reporter,
 ) -> Result<(), NodeError> {
     let started = Instant::now();
@@ -66,7 +68,6 @@ async fn serve(
     let listener = TcpListener::bind(address)
         .await
         .map_err(|source| NodeError::Listen { address, source })?;
-    let mut signals = process::listen_for_signals()?;
     let (inputs, mut arriving) = mpsc::channel(INPUT_CAPACITY);
     let mut balancer = Balancer::new(Config {
         servers: config.servers,
@@ -105,6 +106,7 @@ async fn serve(
     reporter.event(Event::Ready {
         address: address.to_string(),
     });
+    signals.reload_first();
 
     loop {
         let wake = match balancer.next_tick() {

@@ -1,7 +1,7 @@
 //! Startup configuration of node processes.
 //!
 //! Every node prints its events to stdout as JSON lines ([`crate::event`]), and human-readable messages to stderr. Its
-//! directory holds its link fault rules (`links.json`, loaded at startup and on SIGUSR1) and, for a server, its WAL
+//! directory holds its link fault rules (`links.json`, loaded at startup and on request) and, for a server, its WAL
 //! (`log/`) and its host fault rules (`machine.json`, loaded with the link rules). Servers and the balancer also load
 //! `places.json` then, which lists the servers' addresses after a membership change.
 

@@ -1,4 +1,4 @@
-//! Loads the link fault rules from the node's directory, at startup and on SIGUSR1.
+//! Loads the link fault rules from the node's directory, at startup and on request.
 
 use std::path::Path;
 

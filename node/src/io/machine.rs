@@ -1,5 +1,5 @@
 //! Injects disk and clock faults into a server, from the rule file in its directory. The file is loaded at startup and
-//! on SIGUSR1.
+//! on request.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,7 +31,7 @@ struct ThisProcess {
 
 impl SyncHooks for ThisProcess {
     fn hold(&self, hold: Hold) {
-        // No heal could release a sync of the recovery, because heals wait for a server that is starting.
+        // No heal could release a sync of the recovery, because a server that is starting reloads no rules.
         if !self.has_recovered.load(Ordering::Relaxed) {
             return;
         }

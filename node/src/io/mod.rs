@@ -42,6 +42,8 @@ pub use machine::MACHINE_FILE;
 pub use net::address_text;
 pub use open_log::set_log_aside;
 pub use peer_addresses::{ADDRESSES_FILE, ServerAddresses, addresses_json};
+#[doc(hidden)]
+pub use process::RELOAD_SIGNAL;
 pub use real_disk::RealDisk;
 pub use server::run_server;
 pub use unsynced::{UNSYNCED_FILE, UnsyncedWrites, forget_unsynced};

@@ -1,9 +1,17 @@
 //! Startup and shutdown common to all node processes: lifecycle events, signal handling and the single-threaded
 //! runtime.
+//!
+//! No request of paxosctl can kill a node or get lost, whenever it arrives:
+//!
+//! - [`RELOAD_SIGNAL`] has no effect on a process without a handler for it.
+//! - A node installs its handlers before it reports its start, and paxosctl sends SIGTERM only after that report.
+//! - A node loads its rules again before its first message: a server or balancer after it has reported that it is ready,
+//!   and a client after it has reported its start. So rules written before that report need no acknowledgement.
 
 use std::path::Path;
 use std::thread;
 
+use nix::sys::signal::Signal;
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
@@ -13,6 +21,9 @@ use super::reporter::Reporter;
 use super::{NodeError, links};
 use crate::event::Event;
 use crate::net_faults::Rule;
+
+/// The signal that makes a node reload its rule and address files. Its default action is to ignore it.
+pub const RELOAD_SIGNAL: Signal = Signal::SIGURG;
 
 /// Loads the link rules from the node's directory, in addition to the `permanent` rules, and reports the start.
 pub fn start_up(name: &str, dir: &Path, permanent: Vec<Rule>, reporter: Reporter) -> LinkFilter {
@@ -29,7 +40,7 @@ pub fn start_up(name: &str, dir: &Path, permanent: Vec<Rule>, reporter: Reporter
 pub enum ControlSignal {
     /// SIGTERM or SIGINT: shut down gracefully.
     Stop,
-    /// SIGUSR1: reload the rule and address files.
+    /// [`RELOAD_SIGNAL`] or SIGUSR1: reload the rule and address files.
     Reload,
 }
 
@@ -37,10 +48,19 @@ pub enum ControlSignal {
 pub struct ControlSignals {
     receiver: mpsc::Receiver<ControlSignal>,
     stop_requested: bool,
+    is_reload_due: bool,
 }
 
 impl ControlSignals {
+    /// Makes the next [`ControlSignals::recv`] return a reload without yielding to other tasks.
+    pub fn reload_first(&mut self) {
+        self.is_reload_due = true;
+    }
+
     pub async fn recv(&mut self) -> Option<ControlSignal> {
+        if std::mem::take(&mut self.is_reload_due) {
+            return Some(ControlSignal::Reload);
+        }
         let received = self.receiver.recv().await;
         self.stop_requested |= received == Some(ControlSignal::Stop);
         received
@@ -59,7 +79,8 @@ pub fn listen_for_signals() -> Result<ControlSignals, NodeError> {
     let listen = |kind| signal(kind).map_err(NodeError::Start);
     let mut terminate = listen(SignalKind::terminate())?;
     let mut interrupt = listen(SignalKind::interrupt())?;
-    let mut reload = listen(SignalKind::user_defined1())?;
+    let mut reload = listen(SignalKind::from_raw(RELOAD_SIGNAL as i32))?;
+    let mut manual_reload = listen(SignalKind::user_defined1())?;
     drop(guard);
     let (sender, receiver) = mpsc::channel(1);
     let forward = async move {
@@ -68,6 +89,7 @@ pub fn listen_for_signals() -> Result<ControlSignals, NodeError> {
                 _ = terminate.recv() => ControlSignal::Stop,
                 _ = interrupt.recv() => ControlSignal::Stop,
                 _ = reload.recv() => ControlSignal::Reload,
+                _ = manual_reload.recv() => ControlSignal::Reload,
             };
             if sender.send(received).await.is_err() {
                 return;
@@ -81,6 +103,7 @@ pub fn listen_for_signals() -> Result<ControlSignals, NodeError> {
     Ok(ControlSignals {
         receiver,
         stop_requested: false,
+        is_reload_due: false,
     })
 }
 

@@ -1,4 +1,4 @@
-//! Reads the JSON rule files in a node's directory, which paxosctl writes and the node loads at startup and on SIGUSR1.
+//! Reads the JSON rule files in a node's directory, which paxosctl writes and the node loads at startup and on request.
 
 use std::io::ErrorKind;
 use std::path::Path;

@@ -196,6 +196,7 @@ async fn serve(
     reporter.event(Event::Ready {
         address: address.to_string(),
     });
+    signals.reload_first();
 
     let mut timer = std::pin::pin!(tokio::time::sleep_until(Instant::now()));
     loop {

@@ -7,10 +7,25 @@ use super::{ActionOrigin, Run};
 use crate::fault::MembersChange;
 use crate::history::{ActionLine, micros};
 use crate::plan::Fault;
-use crate::under_test::{Action, NodeChange};
+use crate::run::Task;
+use crate::under_test::{Action, NodeChange, Observation};
 
-/// Membership changes in progress, by server, each with the history line to record on completion.
-pub(super) type PendingReconfigs = BTreeMap<String, ActionLine>;
+/// Membership changes in progress, by server.
+pub(super) type PendingReconfigs = BTreeMap<String, PendingReconfig>;
+
+#[derive(Debug)]
+pub(super) struct PendingReconfig {
+    /// The history line to record on completion.
+    line: ActionLine,
+    /// The number of the backend's `reconfig_changes` that were tracked.
+    tracked: usize,
+    /// The step, while it is yet to start its server.
+    starting: Option<Task>,
+}
+
+fn has_start(changes: &[NodeChange]) -> bool {
+    (changes.iter()).any(|change| matches!(change, NodeChange::Started { .. }))
+}
 
 impl Run<'_> {
     pub(super) fn change_members(
@@ -25,10 +40,6 @@ impl Run<'_> {
             Some(reason) => (vec![NodeChange::noop(&server, reason)], None),
             None => self.execute(&action),
         };
-        if !self.tracker.down().contains(&server) {
-            // The server runs with a new disk, so no fault holds it down any more.
-            self.faults.holds.free(&server, super::Hold::Down);
-        }
         let is_noop = |change: &NodeChange| matches!(change, NodeChange::Nothing { .. });
         let is_done = |change: &NodeChange| {
             matches!(change, NodeChange::Joined { .. } | NodeChange::Left { .. })
@@ -39,10 +50,44 @@ impl Run<'_> {
         let is_begun = error.is_none() && !is_over;
         let resolved = vec![server.clone()];
         let line = self.line(cause, at_us, resolved, action, (changes, error));
-        match is_begun {
-            true => drop(self.faults.reconfigs.insert(server, line)),
-            false => self.record(line),
+        if !is_begun {
+            return self.record(line);
         }
+        let is_starting = change != MembersChange::Remove && !has_start(&line.changes);
+        let pending = PendingReconfig {
+            line,
+            tracked: 0,
+            starting: cause.task.filter(|_| is_starting),
+        };
+        self.faults.reconfigs.insert(server, pending);
+    }
+
+    /// Tracks what the pending membership change has done so far. This precedes the observations of the same poll, which may
+    /// come from a process that it started.
+    pub(in crate::run) fn track_reconfig(&mut self, observed: &[Observation]) {
+        let ended = observed.iter().find_map(|observation| match observation {
+            Observation::MembersChanged { server, changes } => Some((server, changes)),
+            _ => None,
+        });
+        let (pending, changes) = match ended {
+            Some((server, changes)) => (self.faults.reconfigs.get_mut(server), &changes[..]),
+            None => (
+                self.faults.reconfigs.values_mut().next(),
+                self.backend.reconfig_changes(),
+            ),
+        };
+        let Some(pending) = pending.filter(|pending| pending.tracked < changes.len()) else {
+            return;
+        };
+        let new = changes[std::mem::replace(&mut pending.tracked, changes.len())..].to_vec();
+        pending.starting.take_if(|_| has_start(&new));
+        self.apply_changes(&new, micros(self.backend.now()));
+    }
+
+    /// The membership changes that are yet to start their servers. Other steps on these servers wait for them.
+    pub(in crate::run) fn starting_reconfigs(&self) -> impl Iterator<Item = (Task, &[String])> {
+        let pending = self.faults.reconfigs.values();
+        pending.filter_map(|pending| Some((pending.starting?, &pending.line.resolved[..])))
     }
 
     /// Whether the fault is a membership change that must wait, because members change one at a time. A randomly
@@ -73,8 +118,10 @@ impl Run<'_> {
 
     /// Records that this server's membership change completed.
     pub(in crate::run) fn members_changed(&mut self, server: &str, changes: Vec<NodeChange>) {
-        self.apply_changes(&changes, micros(self.backend.now()));
-        if let Some(mut line) = self.faults.reconfigs.remove(server) {
+        let pending = self.faults.reconfigs.remove(server);
+        let tracked = pending.as_ref().map_or(0, |pending| pending.tracked);
+        self.apply_changes(&changes[tracked..], micros(self.backend.now()));
+        if let Some(PendingReconfig { mut line, .. }) = pending {
             line.changes.extend(changes);
             line.done_us = micros(self.backend.now());
             self.record(line);
@@ -86,15 +133,16 @@ impl Run<'_> {
         !self.faults.reconfigs.is_empty()
     }
 
-    /// Records the changes that are still incomplete at the end of the run as no-ops.
+    /// Records the changes that are still incomplete at the end of the run as failed.
     pub(in crate::run) fn abandon_reconfigs(&mut self) {
         let pending = self.backend.awaits();
         let pending = pending.map_or(String::new(), |pending| format!(": {pending}"));
         let reason =
             format!("the membership change was not committed by the end of the run{pending}");
         for server in Vec::from_iter(self.faults.reconfigs.keys().cloned()) {
-            let never = NodeChange::noop(&server, &reason);
-            self.members_changed(&server, vec![never]);
+            let mut changes = self.backend.abandon_reconfig();
+            changes.push(NodeChange::noop(&server, &reason));
+            self.members_changed(&server, changes);
         }
     }
 }

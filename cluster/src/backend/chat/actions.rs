@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::under_test::{
-    Action, BackendError, ExpectedExit, NodeAction, NodeChange, STOP_TIMEOUT,
-};
+use paxosctl_engine::under_test::{Action, BackendError, NodeAction, NodeChange, STOP_TIMEOUT};
 use paxosctl_tables::link::Rule;
 
 use super::ChatBackend;
@@ -17,7 +15,7 @@ use crate::program::process::{ProcessState, SIGNAL_TIMEOUT, STDERR_FILE, last_li
 
 /// Maximum time for a killed node to exit. It cannot exit while it waits for a stalled disk, and if the kill times out,
 /// nothing restarts it.
-const KILL_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time allowed for a restarted node to replay its WAL and listen.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -53,17 +51,13 @@ impl ChatBackend {
         attempt: NodeAction,
         signal: Signal,
     ) -> Result<Job, NodeChange> {
-        let node = self.target_node(name, attempt)?;
-        node.ending = ExpectedExit::Asked;
-        let sent = node.process.signal(signal);
+        let sent = self.target_node(name, attempt)?.terminate(signal);
         sent.map_err(|error| NodeChange::noop(name, &error.to_string()))?;
         Ok(Job::Exiting(name.to_owned(), signal, monotonic()))
     }
 
     fn restart(&mut self, name: &str) -> Result<Job, NodeChange> {
         let spec = self.target_node(name, NodeAction::Start)?.spec.clone();
-        // Record the exit before the process is replaced.
-        self.pump();
         let launched = self.launch(spec);
         launched.map_err(|error| NodeChange::noop(name, &error.to_string()))?;
         Ok(Job::Starting(name.to_owned(), monotonic()))

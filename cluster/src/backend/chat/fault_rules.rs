@@ -1,9 +1,9 @@
-//! Distributes fault rules to nodes, which reload them from their directories on SIGUSR1.
+//! Distributes fault rules to nodes, which reload them from their directories on a signal.
 
 use std::time::Duration;
 
-use nix::sys::signal::Signal;
 use paxosctl_engine::under_test::{BackendError, NodeChange};
+use paxosctl_node::io::RELOAD_SIGNAL;
 
 use super::ChatBackend;
 use super::actions::timeout_message;
@@ -30,6 +30,7 @@ pub(super) struct RuleUpdate {
 
 impl ChatBackend {
     /// Writes the rules for these nodes, signals them to reload, and waits until each running node has acknowledged.
+    /// A node that is starting, exiting, paused or down is not awaited.
     pub(super) fn load_rules(
         &mut self,
         names: &[String],
@@ -42,42 +43,20 @@ impl ChatBackend {
                 (update.write)(self, &spec)?;
             }
         }
-        // The signal would kill a node that has not reported its start yet. Its first event shows whether it read the
-        // new rules.
-        let deadline = monotonic() + LOAD_TIMEOUT;
-        self.wait_until(deadline, |target| {
-            target.nodes.iter_mut().all(|node| {
-                !names.iter().any(|name| name == node.name())
-                    || node.has_started()
-                    || node.is_down()
-                    || node.is_paused()
-            })
-        });
+        for node in self.nodes.iter_mut() {
+            if names.iter().any(|name| name == node.name()) {
+                node.process.signal(RELOAD_SIGNAL)?;
+            }
+        }
+        // A node that has not reported by now that it is ready reads the new files before its first message.
+        self.catch_up();
         let later = |name: &str| (update.later)(name.to_owned(), update.generation);
         let is_loaded = |node: &Node| (update.loaded_generation)(node) == Some(update.generation);
-        let begun = names.iter().map(|name| {
-            let is_busy = self.has_job(name);
-            let Some(node) = self.find(name) else {
-                return Ok(Some(NodeChange::never_started(name)));
+        let (unknown, deadline) = (vec![None; names.len()], monotonic() + LOAD_TIMEOUT);
+        let changes = self.await_changes(names, unknown, deadline, |target, name, late| {
+            let Some(node) = target.find(name) else {
+                return Some(NodeChange::never_started(name));
             };
-            if node.is_down() {
-                return Ok(Some(later(name)));
-            }
-            if is_loaded(node) {
-                return Ok(None);
-            }
-            if !node.has_started() {
-                let reason = timeout_message("it did not report that it had started", LOAD_TIMEOUT);
-                return Ok(Some(NodeChange::noop(name, &reason)));
-            }
-            // For a paused node, the signal stays pending until it is resumed. A node that is exiting or starting may take long too.
-            let is_deferred = is_busy || node.is_paused();
-            node.process.signal(Signal::SIGUSR1)?;
-            Ok(is_deferred.then(|| later(name)))
-        });
-        let changes = begun.collect::<Result<Vec<Option<NodeChange>>, BackendError>>()?;
-        let changes = self.await_changes(names, changes, deadline, |target, name, late| {
-            let node = target.find(name)?;
             if is_loaded(node) {
                 return Some((update.loaded)(name.to_owned(), update.generation));
             }
@@ -85,7 +64,7 @@ impl ChatBackend {
                 let reason = format!("it rejected the {}: {reason}", update.label);
                 return Some(NodeChange::noop(name, &reason));
             }
-            if node.is_down() {
+            if !node.loads_rules_now() {
                 return Some(later(name));
             }
             late.then(|| {

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use paxosctl_engine::fault::UnsyncedPolicy;
-use paxosctl_engine::under_test::{BackendError, LostData, why_no_roll_back};
+use paxosctl_engine::under_test::{BackendError, LostData, NodeChange, why_no_roll_back};
 use paxosctl_node::io::{UNSYNCED_FILE, UnsyncedWrites};
 use paxosctl_tables::ServerId;
 use rand::{RngExt, SeedableRng};
@@ -68,9 +68,12 @@ impl ChatBackend {
             };
             update_snapshot(&dir).map_err(failed)?;
             let only = [name.clone()];
-            self.set_paused(&only, true)?;
+            let paused = self.set_paused(&only, true)?;
             let updated = update_snapshot(&dir);
-            self.set_paused(&only, false)?;
+            // A server that a fault has paused stays paused.
+            if let [NodeChange::Paused { .. }] = paused[..] {
+                self.set_paused(&only, false)?;
+            }
             updated.map_err(failed)?;
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_engine::under_test::{Action, BackendError, ExpectedExit, NodeChange, Observation};
+use paxosctl_engine::under_test::{Action, BackendError, ExpectedExit, NodeChange};
 use paxosctl_node::ids::Slot;
 use paxosctl_node::io;
 use paxosctl_node::wal::DiskError;
@@ -14,7 +14,6 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
 use super::ChatBackend;
-use super::host_faults::wal_bytes;
 use super::node::Node;
 use super::reconfig_retry::PendingReconfig;
 use crate::program::clock::monotonic;
@@ -26,122 +25,6 @@ use crate::program::randomness::random_u64;
 const REPLACED_PREFIX: &str = "log.replaced-";
 
 impl ChatBackend {
-    /// Starts a server and requests that it become a member.
-    pub(super) fn add(&mut self, name: &str) -> Result<Vec<NodeChange>, BackendError> {
-        let server = id(name)?;
-        self.start_server(server)?;
-        self.pending_reconfig = Some(PendingReconfig::new(MembershipGoal::Joins(server)));
-        Ok(vec![self.started(name)])
-    }
-
-    /// Gives a server an empty disk and requests that it rejoin.
-    pub(super) fn replace(&mut self, name: &str) -> Result<Vec<NodeChange>, BackendError> {
-        let server = id(name)?;
-        if let Some(reason) = self.doors().query(None).quorum_loss_reason(server, false) {
-            return Ok(vec![NodeChange::noop(name, &reason)]);
-        }
-        let bytes = wal_bytes(&self.spec.dir.join(name)).unwrap_or_default();
-        // A graceful stop could take long, and its data is discarded anyway.
-        let mut changes = self.complete(&Action::Kill {
-            nodes: vec![name.to_owned()],
-        });
-        changes.retain(|change| matches!(change, NodeChange::Exited { .. }));
-        changes.extend(self.empty_disk(server)?);
-        changes.push(NodeChange::Wiped {
-            node: name.to_owned(),
-            bytes,
-        });
-        self.start_server(server)?;
-        self.pending_reconfig = Some(PendingReconfig::new(MembershipGoal::Joins(server)));
-        changes.push(self.started(name));
-        Ok(changes)
-    }
-
-    /// Requests the server's removal. Its process is stopped once that is complete.
-    pub(super) fn remove(&mut self, name: &str) -> Result<Vec<NodeChange>, BackendError> {
-        let server = id(name)?;
-        if let Some(reason) = self.doors().query(None).quorum_loss_reason(server, true) {
-            return Ok(vec![NodeChange::noop(name, &reason)]);
-        }
-        self.pending_reconfig = Some(PendingReconfig::new(MembershipGoal::Leaves(server)));
-        Ok(Vec::new())
-    }
-
-    fn started(&mut self, name: &str) -> NodeChange {
-        NodeChange::Started {
-            node: name.to_owned(),
-            pid: self.find(name).map_or(0, |node| node.process.pid()),
-        }
-    }
-
-    /// Advances the membership change that a fault started, and reports its completion.
-    pub(super) fn poll_reconfig(&mut self) {
-        let Some(mut reconfig) = self.pending_reconfig.take() else {
-            return;
-        };
-        let (MembershipGoal::Joins(server) | MembershipGoal::Leaves(server)) = reconfig.wanted;
-        let changes = match reconfig.wanted {
-            MembershipGoal::Joins(_) => self.poll_joined(server, &mut reconfig),
-            MembershipGoal::Leaves(_) => self.poll_left(server, &mut reconfig),
-        };
-        let server = server.to_string();
-        match changes {
-            Some(changes) => self
-                .inbox
-                .push(Observation::MembersChanged { server, changes }),
-            None => self.pending_reconfig = Some(reconfig),
-        }
-    }
-
-    fn poll_joined(
-        &mut self,
-        server: ServerId,
-        reconfig: &mut PendingReconfig,
-    ) -> Option<Vec<NodeChange>> {
-        let (from, node) = (self.advance_reconfig(reconfig)?, server.to_string());
-        Some(match self.copy_logs(std::slice::from_ref(&node)) {
-            Ok(()) => vec![NodeChange::Joined { node, from }],
-            Err(error) => vec![NodeChange::noop(&node, &error.0)],
-        })
-    }
-
-    /// Stops the server once it has left. The change is complete when the server has exited.
-    fn poll_left(
-        &mut self,
-        server: ServerId,
-        reconfig: &mut PendingReconfig,
-    ) -> Option<Vec<NodeChange>> {
-        let node = server.to_string();
-        if reconfig.shutdown.is_none() {
-            let (from, nodes) = (self.advance_reconfig(reconfig)?, vec![node.clone()]);
-            let is_paused = self.find(&node).is_some_and(Node::is_paused);
-            let action = if is_paused {
-                Action::Kill { nodes }
-            } else {
-                Action::Stop { nodes }
-            };
-            reconfig.shutdown = self.begin_job(&action).map(|job| (from, job));
-        }
-        let (from, job) = reconfig.shutdown.clone()?;
-        let mut changes = vec![NodeChange::Left {
-            node: node.clone(),
-            from,
-        }];
-        changes.extend(match self.poll_job(job)? {
-            exited @ NodeChange::Exited { .. } => vec![exited],
-            // It was down already, or did not exit in time.
-            _ => self.complete(&Action::Kill {
-                nodes: vec![node.clone()],
-            }),
-        });
-        changes.retain(|change| !matches!(change, NodeChange::Nothing { .. }));
-        changes.extend(
-            self.retire_server(server)
-                .unwrap_or_else(|error| vec![NodeChange::noop(&node, &error.0)]),
-        );
-        Some(changes)
-    }
-
     /// Requests a membership change until it is complete, and returns the slot from which it takes effect.
     ///
     /// # Errors
@@ -191,15 +74,7 @@ impl ChatBackend {
     /// # Errors
     /// The server does not start.
     pub fn start_server(&mut self, server: ServerId) -> Result<(), BackendError> {
-        if !self.addresses.contains_key(&server) {
-            let known = self.ports.servers.get(usize::from(server.0) - 1);
-            let address = match known {
-                Some(address) => *address,
-                None => self.allocate_address()?,
-            };
-            self.addresses.insert(server, address);
-        }
-        self.distribute_addresses()?;
+        self.announce(server)?;
         let name = server.to_string();
         let change = match self.find(&name) {
             Some(node) => {
@@ -224,6 +99,47 @@ impl ChatBackend {
         }
     }
 
+    /// Gives a server an address unless it has one, and sends it to all nodes.
+    pub(super) fn announce(&mut self, server: ServerId) -> Result<(), BackendError> {
+        if !self.addresses.contains_key(&server) {
+            let known = self.ports.servers.get(usize::from(server.0) - 1);
+            let address = match known {
+                Some(address) => *address,
+                None => self.allocate_address()?,
+            };
+            self.addresses.insert(server, address);
+        }
+        self.distribute_addresses()
+    }
+
+    /// Makes all nodes forget a server that has left and exited.
+    pub(super) fn forget(&mut self, server: ServerId) -> Result<(), BackendError> {
+        // The exit is judged by what was asked of the process, so it is handled before that changes.
+        self.pump();
+        if let Some(node) = self.find(&server.to_string()) {
+            node.ending = ExpectedExit::InOrder;
+        }
+        self.addresses.remove(&server);
+        self.distribute_addresses()
+    }
+
+    /// Moves the WAL of a server that is down aside, so that it restarts on an empty disk.
+    pub(super) fn discard_log(&mut self, server: ServerId) -> Result<(), BackendError> {
+        let name = server.to_string();
+        let dir = self.spec.dir.join(&name);
+        let discard = || set_log_aside(&dir).map_err(|error| std::io::Error::other(error.reason));
+        let discarded = match self.runtime.hosts() {
+            Some(hosts) => hosts.change_files(&name, discard),
+            None => discard(),
+        };
+        discarded.map_err(|error| {
+            BackendError(format!(
+                "cannot move the log in {} aside: {error}",
+                dir.display()
+            ))
+        })
+    }
+
     fn allocate_address(&mut self) -> Result<SocketAddr, BackendError> {
         let seed = random_u64().map_err(|error| BackendError(error.to_string()))?;
         let mut random = ChaCha8Rng::seed_from_u64(seed);
@@ -237,11 +153,7 @@ impl ChatBackend {
     /// The server does not exit.
     pub fn retire_server(&mut self, server: ServerId) -> Result<Vec<NodeChange>, BackendError> {
         let changes = self.stop_or_kill(server)?;
-        if let Some(node) = self.find(&server.to_string()) {
-            node.ending = ExpectedExit::InOrder;
-        }
-        self.addresses.remove(&server);
-        self.distribute_addresses()?;
+        self.forget(server)?;
         Ok(changes)
     }
 
@@ -251,11 +163,7 @@ impl ChatBackend {
     /// The server does not exit, or its directory cannot be changed.
     pub fn empty_disk(&mut self, server: ServerId) -> Result<Vec<NodeChange>, BackendError> {
         let changes = self.stop_or_kill(server)?;
-        let dir = self.spec.dir.join(server.to_string());
-        set_log_aside(&dir).map_err(|error| {
-            let (dir, reason) = (dir.display(), error.reason);
-            BackendError(format!("cannot move the log in {dir} aside: {reason}"))
-        })?;
+        self.discard_log(server)?;
         Ok(changes)
     }
 
@@ -290,10 +198,6 @@ impl ChatBackend {
         self.links.generation += 1;
         self.distribute_links().map(drop)
     }
-}
-
-fn id(name: &str) -> Result<ServerId, BackendError> {
-    name.parse().map_err(BackendError)
 }
 
 /// Durably renames the WAL in a server's directory, if there is one.

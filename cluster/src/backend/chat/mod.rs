@@ -9,6 +9,7 @@ mod logs;
 mod members;
 mod node;
 mod preflight;
+mod reconfig;
 mod reconfig_retry;
 mod spec;
 mod start;
@@ -24,6 +25,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use paxosctl_engine::fault::MembersChange;
 use paxosctl_engine::plan::Load;
 use paxosctl_engine::record::{Circumstances, CpuWait};
 use paxosctl_engine::under_test::{
@@ -48,7 +50,7 @@ use crate::program::process::{
     RuntimeError, STDERR_FILE, Tail, last_lines, replace_file, tear_down,
 };
 use node::Node;
-use reconfig_retry::PendingReconfig;
+use reconfig::PendingChange;
 
 /// File with the node's name, if its directory is named differently.
 const NAME_FILE: &str = "name";
@@ -57,8 +59,6 @@ const LAST_LINES: usize = 20;
 /// Polling interval for processes while no event arrives. The kernel reports a child's exit only by SIGCHLD, which
 /// would have to be shared with the rest of the process.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Time to wait for a server's last events after its exit.
-const LAST_EVENTS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time allowed for a node to confirm that it will outlive us.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -88,7 +88,7 @@ pub struct ChatBackend {
     /// The last membership change that a server reported: its version, and the slot from which it takes effect.
     last_reconfig: Option<(u64, Slot)>,
     /// The incomplete membership change that a fault started.
-    pending_reconfig: Option<PendingReconfig>,
+    pending_reconfig: Option<PendingChange>,
     /// Monotonic time at which the cluster became ready.
     ready: Option<Duration>,
     links: LinkRules,
@@ -239,12 +239,16 @@ impl ChatBackend {
 
     /// Starts a node, or restarts it on its existing directory.
     fn launch(&mut self, spec: NodeSpec) -> Result<(), RuntimeError> {
+        let events = spec.dir.join(EVENTS_FILE);
+        // The directory of a server that left may have been archived.
+        let is_followed = self.find(&spec.name).is_some() && events.exists();
+        // Record the last events and the exit of the previous process, which may spend a rule.
+        self.pump();
         self.write_tables(&spec)?;
         self.write_host_faults(&spec)?;
         self.prepare_disk(&spec)?;
-        if self.find(&spec.name).is_none() {
+        if !is_followed {
             // Skip the events of an earlier cluster in the same directory.
-            let events = spec.dir.join(EVENTS_FILE);
             let tail = Tail::from_end(&events).map_err(|source| RuntimeError::File {
                 doing: "open",
                 path: events.clone(),
@@ -288,12 +292,23 @@ impl ChatBackend {
         replace_file(&path, &json)
     }
 
-    /// Collects all reports and polls every process.
-    fn pump(&mut self) {
+    /// Handles every event that the nodes have written so far.
+    fn catch_up(&mut self) {
+        self.watcher.catch_up();
+        self.handle_reports();
+    }
+
+    fn handle_reports(&mut self) {
         while let Ok(report) = self.incoming.try_recv() {
             self.handle_report(report);
         }
-        for node in &mut self.nodes {
+    }
+
+    /// Collects all reports and polls every process.
+    fn pump(&mut self) {
+        self.handle_reports();
+        for index in 0..self.nodes.len() {
+            let node = &mut self.nodes[index];
             node.process.flush();
             if node.exit_handled {
                 continue;
@@ -301,18 +316,15 @@ impl ChatBackend {
             let Some(status) = node.process.ended().map(str::to_owned) else {
                 continue;
             };
-            // The node's last events may still be on their way, and may explain its exit.
-            let now = monotonic();
-            let since = *node.ended_at.get_or_insert(now);
+            node.exit_handled = true;
+            // The node's last events may explain its exit, and must not be attributed to its next process.
+            self.catch_up();
+            let node = &self.nodes[index];
             let mut fell = None;
-            if node.ending == ExpectedExit::Unasked && self.host_faults.may_crash(node.name()) {
+            if node.ending == ExpectedExit::Unasked {
                 fell =
                     (self.host_faults).explain_exit(node.name(), &status, &node.reported.hit_rules);
-                if fell.is_none() && now.saturating_sub(since) < LAST_EVENTS_TIMEOUT {
-                    continue;
-                }
             }
-            node.exit_handled = true;
             if let Some(fell) = fell {
                 self.inbox.push(fell);
             } else if !ExitStatus::parse(&status).is_expected(node.ending) {
@@ -367,6 +379,7 @@ impl ChatBackend {
     fn leave(&mut self, client: &str) {
         // Record this first: the client may exit as soon as it reads the command.
         if let Some(node) = self.find(client)
+            && node.ending == ExpectedExit::Unasked
             && !node.is_down()
         {
             node.ending = ExpectedExit::InOrder;
@@ -443,9 +456,9 @@ impl Backend for ChatBackend {
             } => Ok(self.damage_all(nodes, *damage, *seed)),
             // The node reports this event itself.
             Action::Fall { .. } => Ok(Vec::new()),
-            Action::Add { server } => self.add(server),
-            Action::Remove { server } => self.remove(server),
-            Action::Replace { server } => self.replace(server),
+            Action::Add { server } => self.begin_reconfig(MembersChange::Add, server),
+            Action::Remove { server } => self.begin_reconfig(MembersChange::Remove, server),
+            Action::Replace { server } => self.begin_reconfig(MembersChange::Replace, server),
             // Chat plans with such faults are rejected at parse time.
             Action::Upgrade { .. } | Action::Step { .. } | Action::DamageFiles { .. } => {
                 Err(BackendError("the chat does not support this action".into()))
@@ -495,12 +508,17 @@ impl Backend for ChatBackend {
     fn poll(&mut self, until: Duration) -> Vec<Observation> {
         self.pump();
         loop {
+            let known = self.reconfig_changes().len();
             self.poll_reconfig();
             let now = self.now();
-            if !self.inbox.is_empty() || now >= until {
+            if !self.inbox.is_empty() || self.reconfig_changes().len() > known || now >= until {
                 break;
             }
-            self.wait(POLL_INTERVAL.min(until - now));
+            let interval = match &self.pending_reconfig {
+                Some(change) if !change.is_committing() => FAST_POLL_INTERVAL,
+                _ => POLL_INTERVAL,
+            };
+            self.wait(interval.min(until - now));
             if self.interrupt.is_set() {
                 // Return promptly, so that the run loop sees the interrupt.
                 break;
@@ -534,8 +552,17 @@ impl Backend for ChatBackend {
     }
 
     fn awaits(&self) -> Option<String> {
-        let reconfig = self.pending_reconfig.as_ref();
-        reconfig.map(|reconfig| reconfig.progress.clone())
+        self.pending_reconfig.as_ref().map(PendingChange::progress)
+    }
+
+    fn reconfig_changes(&self) -> &[NodeChange] {
+        let pending = self.pending_reconfig.as_ref();
+        pending.map_or(&[], |change| &change.changes)
+    }
+
+    fn abandon_reconfig(&mut self) -> Vec<NodeChange> {
+        let pending = self.pending_reconfig.take();
+        pending.map_or(Vec::new(), |change| self.changes_made(change))
     }
 
     /// An unreadable event fails the run, because the history would be incomplete.

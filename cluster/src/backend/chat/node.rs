@@ -1,12 +1,11 @@
 //! One node of the chat cluster, and the state that it has reported since its last start.
 
-use std::time::Duration;
-
+use nix::sys::signal::Signal;
 use paxosctl_engine::under_test::{ExpectedExit, NodeState};
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::Slot;
 
-use crate::program::process::{NodeSpec, Process, ProcessState};
+use crate::program::process::{NodeSpec, Process, ProcessState, RuntimeError};
 
 #[derive(Debug)]
 pub(super) struct Node {
@@ -15,8 +14,8 @@ pub(super) struct Node {
     pub ending: ExpectedExit,
     /// Whether the node's exit was handled.
     pub exit_handled: bool,
-    /// Time at which the exit was first seen.
-    pub ended_at: Option<Duration>,
+    /// Whether SIGTERM is to be sent as soon as the process handles it.
+    is_stop_deferred: bool,
     /// State reported by the current process only.
     pub reported: ReportedState,
 }
@@ -24,10 +23,11 @@ pub(super) struct Node {
 /// State derived from the events of a node's current process.
 #[derive(Debug, Default)]
 pub(super) struct ReportedState {
-    /// The PID in the last `started` event. Events of an earlier process may still arrive.
+    /// The PID in the last `started` event.
     pid: Option<u32>,
     pub ready: bool,
     pub joined: bool,
+    stopping: bool,
     /// The slot up to which the server has durably recorded all values as chosen.
     pub chosen_on_disk: Option<Slot>,
     /// Reason that the server may not vote.
@@ -47,7 +47,7 @@ impl Node {
             process,
             ending: ExpectedExit::Unasked,
             exit_handled: false,
-            ended_at: None,
+            is_stop_deferred: false,
             reported: ReportedState::default(),
         }
     }
@@ -74,7 +74,7 @@ impl Node {
         self.process = process;
         self.ending = ExpectedExit::Unasked;
         self.exit_handled = false;
-        self.ended_at = None;
+        self.is_stop_deferred = false;
         self.reported = ReportedState::default();
     }
 
@@ -85,6 +85,26 @@ impl Node {
 
     pub fn is_ready(&self) -> bool {
         self.has_started() && self.reported.ready
+    }
+
+    /// Whether the process will load new rules at once: it is not starting, exiting, paused or down. A client is ready
+    /// only when it has joined, but loads rules from its start.
+    pub fn loads_rules_now(&mut self) -> bool {
+        self.has_started()
+            && (self.reported.ready || self.spec.takes_commands)
+            && !self.reported.stopping
+            && self.ending != ExpectedExit::Asked
+            && self.process.state() == ProcessState::Running
+    }
+
+    /// Sends SIGKILL or SIGTERM. SIGTERM waits for the node's handlers, without which it would act like a kill.
+    pub fn terminate(&mut self, signal: Signal) -> Result<(), RuntimeError> {
+        self.ending = ExpectedExit::Asked;
+        self.is_stop_deferred = signal == Signal::SIGTERM && !self.has_started();
+        if self.is_stop_deferred {
+            return Ok(());
+        }
+        self.process.signal(signal)
     }
 
     pub fn is_down(&mut self) -> bool {
@@ -128,7 +148,12 @@ impl Node {
                     links: Some(*links),
                     ..ReportedState::default()
                 };
+                if self.is_stop_deferred {
+                    // If the signal cannot be sent, the stop times out.
+                    let _ = self.terminate(Signal::SIGTERM);
+                }
             }
+            Event::Stopping { .. } => self.reported.stopping = true,
             Event::Ready { .. } => self.reported.ready = true,
             Event::Joined { .. } => self.reported.joined = true,
             Event::Recovered { chosen: upto, .. } | Event::ChosenOnDisk { upto } => {

@@ -7,7 +7,6 @@ use std::time::Duration;
 use paxosctl_node::ids::Slot;
 
 use super::ChatBackend;
-use super::actions::Job;
 use super::node::Node;
 use crate::program::clock::monotonic;
 use crate::program::membership::{MembershipGoal, MembershipView};
@@ -19,12 +18,10 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct PendingReconfig {
-    pub wanted: MembershipGoal,
+    wanted: MembershipGoal,
     /// Description of the change's progress.
     pub progress: String,
     stage: ReconfigStage,
-    /// Once a server has left: the slot from which it has, and the stop of its process.
-    pub shutdown: Option<(Slot, Job)>,
 }
 
 #[derive(Debug)]
@@ -42,23 +39,26 @@ impl PendingReconfig {
             wanted,
             progress: "no server was asked yet".into(),
             stage: ReconfigStage::Waiting(Duration::ZERO),
-            shutdown: None,
         }
     }
 }
 
 impl ChatBackend {
+    /// Queries the servers on another thread, and requests the change if one is given.
+    pub(super) fn begin_query(&mut self, goal: Option<MembershipGoal>) -> Receiver<MembershipView> {
+        let ((sender, response), endpoints) = (channel(), self.doors());
+        // The receiver may be gone by then.
+        thread::spawn(move || drop(sender.send(endpoints.query(goal))));
+        response
+    }
+
     /// Advances the change. Once it is complete, returns the slot from which it takes effect.
     pub(super) fn advance_reconfig(&mut self, reconfig: &mut PendingReconfig) -> Option<Slot> {
         let now = monotonic();
         let next = match &reconfig.stage {
             ReconfigStage::Waiting(until) if now < *until => return None,
             ReconfigStage::Waiting(_) => {
-                let (sender, responses) = channel();
-                let (doors, wanted) = (self.doors(), reconfig.wanted);
-                // The receiver may be gone by then.
-                thread::spawn(move || drop(sender.send(doors.query(Some(wanted)))));
-                ReconfigStage::Querying(responses)
+                ReconfigStage::Querying(self.begin_query(Some(reconfig.wanted)))
             }
             ReconfigStage::Querying(responses) => match responses.try_recv() {
                 Err(TryRecvError::Empty) => return None,

@@ -15,14 +15,15 @@ use crate::value::Command;
 pub fn run_client(config: ClientConfig) -> Result<(), NodeError> {
     check_name(&config.name)?;
     let reporter = Reporter;
+    let mut signals = process::listen_for_signals()?;
     let filter = process::start_up(&config.name, &config.dir, Vec::new(), reporter);
+    signals.reload_first();
     let runtime = process::runtime()?;
     let load = match &config.work {
         ClientWork::Scripted => None,
         ClientWork::Load(load) => Some(load.clone()),
     };
     runtime.block_on(async {
-        let mut signals = process::listen_for_signals()?;
         let (requests, receiver) = mpsc::unbounded_channel();
         read_commands(requests, reporter);
         let mut recorder = EventRecorder::new(config.name.clone());
@@ -38,11 +39,12 @@ pub fn run_client(config: ClientConfig) -> Result<(), NodeError> {
             std::pin::pin!(run_sessions(&config, load, filter.clone(), receiver, news));
         loop {
             tokio::select! {
-                () = &mut sessions => break,
+                biased;
                 Some(signal) = signals.recv() => match signal {
                     ControlSignal::Stop => break,
                     ControlSignal::Reload => links::reload(&filter, &config.dir, reporter),
                 },
+                () = &mut sessions => break,
             }
         }
         process::report_shutdown(&filter, reporter);

@@ -41,8 +41,8 @@ impl Startup {
 
 /// Runs a server until SIGTERM (drains, transfers leadership, returns) or a failure.
 pub fn run_server(mut config: ServerConfig) -> Result<(), NodeError> {
-    let mut startup = Startup::load(&mut config)?;
     let mut signals = process::listen_for_signals()?;
+    let mut startup = Startup::load(&mut config)?;
     loop {
         let mut threads: Vec<JoinHandle<()>> = Vec::new();
         let serving = serve(config.clone(), startup, &mut signals, &mut threads);
