@@ -73,14 +73,16 @@ pub(crate) fn check(context: &ChatContext) -> CheckResult {
 }
 
 /// Reports an unreadable log. If its server is down, the disk is corrupt, which is a violation; if it is up, it failed
-/// to respond, which is inconclusive. Nothing is reported if the run ended before the log was requested.
+/// to respond, which is inconclusive. Nothing is reported if the run ended before the log was requested, or if a fault
+/// destroyed the log.
 fn report_unreadable(
     context: &ChatContext,
     findings: &mut Findings,
     replica: &Replica,
     reason: &str,
 ) {
-    if !context.requires_logs() || context.history.node(&replica.name).is_none() {
+    let (history, name) = (context.history, &replica.name);
+    if !context.requires_logs() || history.node(name).is_none() || history.ends_damaged(name) {
         return;
     }
     let text = format!("the log of {} cannot be read: {reason}", replica.name);

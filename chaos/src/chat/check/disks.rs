@@ -24,7 +24,7 @@ pub struct DiskLog {
 /// Compares the logs now on disk with those in the history. The chosen index on a disk may lag behind the log that its
 /// server served, since it is written lazily. But every reported acceptance and promise must be durable, chosen slots
 /// must hold the same values, and an unreadable log is a violation. If there are no logs, only the history was kept,
-/// and the check is skipped.
+/// and the check is skipped. A log that a fault destroyed is not compared.
 pub fn disks(history: &ChatHistory, logs: &[(ServerId, DiskLog)]) -> CheckResult {
     let mut result = CheckResult::new("disks", Conclusion::Holds, String::new());
     if logs.is_empty() {
@@ -34,6 +34,9 @@ pub fn disks(history: &ChatHistory, logs: &[(ServerId, DiskLog)]) -> CheckResult
     }
     let (mut slots, mut comparisons) = (0, 0);
     for (server, log) in logs {
+        if history.ends_damaged(&server.to_string()) {
+            continue;
+        }
         if let Some(violation) = compare(history, *server, log) {
             result.outcome = Outcome::Violated;
             result.violations.push(Violation {

@@ -35,7 +35,7 @@ pub(crate) fn why_ineffective(context: &ChatContext, injection: &Injection) -> O
             HostFault::TornAppend => why_not_fatal("wrote nothing that could have been torn")
                 .or_else(|| {
                     let cut = first_during(&record.cuts, injection).is_some();
-                    (!cut)
+                    (!cut && !is_discarded(context, injection, node))
                         .then(|| format!("{node} had no torn write to truncate when it restarted"))
                 }),
         }
@@ -290,11 +290,25 @@ fn why_damage_undetected(
     let started =
         |change: &&NodeChange| matches!(change, NodeChange::Started { node: at, .. } if at == node);
     let heals = injection.heals.iter().flat_map(|line| &line.changes);
-    match (is_detected, heals.filter(started).count()) {
+    match (
+        is_detected || is_discarded(context, injection, node),
+        heals.filter(started).count(),
+    ) {
         (true, _) => None,
         (false, 0) => Some(format!("{node} did not restart")),
         (false, _) => Some(format!("{node} did not notice that its disk was changed")),
     }
+}
+
+/// Whether the disk that an injection damaged was later wiped or left the cluster, so that no process need have read it.
+fn is_discarded(context: &ChatContext, injection: &Injection, node: &str) -> bool {
+    let (history, from_us) = (context.history, injection.begun_us());
+    let later = history
+        .actions
+        .iter()
+        .filter(|line| line.done_us >= from_us && line.fault != injection.fault);
+    let mut changes = later.flat_map(|line| &line.changes);
+    changes.any(|change| matches!(change, NodeChange::Left { node: at, .. } | NodeChange::Wiped { node: at, .. } if at == node))
 }
 
 /// Whether the server restarted with a new WAL incarnation.

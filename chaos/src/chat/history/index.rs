@@ -451,6 +451,31 @@ impl ChatHistory {
         )
     }
 
+    /// Whether the server's disk is as a fault left it: the log was wiped or corrupted, and the server left or stayed down
+    /// before it began a new log.
+    pub(crate) fn ends_damaged(&self, name: &str) -> bool {
+        use under_test::NodeChange::{Flipped, Left, Wiped};
+        let (mut damaged_us, mut has_left) = (None, false);
+        for line in &self.actions {
+            for change in &line.changes {
+                match change {
+                    Wiped { node, .. } | Flipped { node, .. } if node == name => {
+                        damaged_us = damaged_us.max(Some(line.at_us));
+                    }
+                    Left { node, .. } if node == name => has_left = true,
+                    _ => {}
+                }
+            }
+        }
+        let mut servers = self.header.servers.iter().zip(&self.servers);
+        let server = servers.find(|(other, _)| *other == name);
+        damaged_us.zip(server).is_some_and(|(at_us, (_, server))| {
+            // A server finds most corruption only after its recovery.
+            (has_left || server.recovered_us() < Some(at_us))
+                && server.new_logs().all(|new_us| new_us < at_us)
+        })
+    }
+
     /// Name of the process that sent the message.
     pub fn sender(&self, message: &Message) -> &str {
         let session = &self.sessions[message.session as usize];

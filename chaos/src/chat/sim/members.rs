@@ -169,7 +169,11 @@ impl Simulation {
             self.dial_from_all(node);
         }
         let changes = self.await_starts(&[name], vec![None]);
-        self.drive_reconfig(node);
+        match changes[..] {
+            // The change has failed, and nothing would record its completion.
+            [NodeChange::Nothing { .. }] => self.nodes[node].pending_change = None,
+            _ => self.drive_reconfig(node),
+        }
         changes
     }
 
@@ -200,7 +204,7 @@ impl Simulation {
         Some(vec![NodeChange::Joined { node, from }])
     }
 
-    /// Repeats the leave request until it completes, then stops the process. Kills it if it has not exited by `deadline_us`.
+    /// Repeats the leave request until it completes, then stops the process. Kills it if it is paused, or has not exited by `deadline_us`.
     fn poll_left(&mut self, node: NodeIndex, deadline_us: Option<u64>) -> Option<Vec<NodeChange>> {
         let server = server_at(node);
         let Some(from) = self.members.left_from(server) else {
@@ -208,27 +212,22 @@ impl Simulation {
             return None;
         };
         let run = self.nodes[node].current_run();
+        let was_running = deadline_us.is_some() || !self.nodes[node].is_down();
         if !self.nodes[node].is_down() {
-            match deadline_us {
-                None => {
-                    if self.nodes[node].paused {
-                        self.resume(node);
-                    }
-                    self.nodes[node].ending = ExpectedExit::Asked;
+            self.nodes[node].ending = ExpectedExit::Asked;
+            if !self.nodes[node].paused && deadline_us.is_none_or(|it| self.now_us < it) {
+                if deadline_us.is_none() {
                     self.queue.schedule(self.now_us, SimEvent::Terminate(run));
                     let deadline_us = self.now_us + micros(STOP_TIMEOUT);
                     self.nodes[node].pending_change = Some(PendingChange::Stopping { deadline_us });
                 }
-                Some(deadline_us) if self.now_us >= deadline_us => {
-                    self.die(run, "signal 9", Power::Stays)
-                }
-                Some(_) => {}
+                return None;
             }
-            return None;
+            self.die(run, "signal 9", Power::Stays);
         }
         let name = self.nodes[node].name.clone();
         let status = self.nodes[node].status().unwrap_or_default().to_owned();
-        let ended = deadline_us.map(|_| NodeChange::Exited {
+        let ended = was_running.then(|| NodeChange::Exited {
             node: name.clone(),
             status,
         });
