@@ -49,6 +49,11 @@ pub(crate) trait FaultImpact {
         false
     }
 
+    /// Whether a node was starting at some time of this period, in a system whose history does not record readiness.
+    fn was_starting_during(&self, _node: &str, _from_us: u64, _to_us: u64) -> bool {
+        false
+    }
+
     /// Reason that a disk or clock fault did not have its planned effect. `None` if it did, and for other kinds of
     /// fault.
     fn host_fault_problem(&self, _: &Injection) -> Option<String> {
@@ -265,6 +270,7 @@ fn missed_serving_nodes(
                     let was_hit = !injection.is_link_fault() || Some(start.from_us) < hit_us();
                     from_us < start.to_us && was_hit
                 })
+                || impact.was_starting_during(end, from_us, to_us)
         };
         let is_idle = |end: &&str| !processes.may_have_served(end, from_us, to_us);
         idle.extend(ends.filter(is_idle).filter(|end| !was_recovering(end)));

@@ -28,6 +28,19 @@ impl FaultImpact for ChatContext<'_> {
         packets_hit(&self.packets_hit, fault, from, to)
     }
 
+    /// A start of a chat node ends when the node is ready.
+    fn was_starting_during(&self, node: &str, from_us: u64, to_us: u64) -> bool {
+        let mut spans = self
+            .connectivity
+            .lifetimes
+            .down
+            .get(node)
+            .into_iter()
+            .flatten();
+        spans
+            .any(|span| span.surely_to_us <= to_us && from_us < span.to_us && span.to_us < u64::MAX)
+    }
+
     fn host_fault_problem(&self, injection: &Injection) -> Option<String> {
         host_fault_effect::why_ineffective(self, injection)
     }

@@ -7,7 +7,7 @@ use paxosctl_engine::under_test::{Action, BackendError, NodeAction, NodeChange, 
 use paxosctl_tables::link::Rule;
 
 use super::ChatBackend;
-use super::fault_rules::RuleUpdate;
+use super::fault_rules::{RuleUpdate, WriteFiles};
 use super::node::Node;
 use crate::program::clock::monotonic;
 use crate::program::process::wait::{ProcessMonitor, run_jobs};
@@ -160,11 +160,14 @@ impl ChatBackend {
     /// Activates new link rules on all nodes.
     pub(super) fn set_links(&mut self, rules: &[Rule]) -> Result<Vec<NodeChange>, BackendError> {
         self.next_links(rules)?;
-        self.distribute_links()
+        self.distribute_links(ChatBackend::write_links)
     }
 
-    /// Sends every node the link rules and the servers' addresses.
-    pub(super) fn distribute_links(&mut self) -> Result<Vec<NodeChange>, BackendError> {
+    /// Makes every node load the files that `write` writes, which include the link rules.
+    pub(super) fn distribute_links(
+        &mut self,
+        write: WriteFiles,
+    ) -> Result<Vec<NodeChange>, BackendError> {
         let names: Vec<String> = self
             .nodes
             .iter_mut()
@@ -173,7 +176,7 @@ impl ChatBackend {
         let table = RuleUpdate {
             label: "link table",
             generation: self.links.generation,
-            write: ChatBackend::write_tables,
+            write,
             loaded_generation: Node::links_generation,
             refused: |node| &mut node.reported.links_refused,
             loaded: |node, generation| NodeChange::Links { node, generation },

@@ -15,11 +15,13 @@ use crate::program::process::{NodeSpec, RuntimeError};
 /// Time allowed for a node to load its rules.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
+pub(super) type WriteFiles = fn(&ChatBackend, &NodeSpec) -> Result<(), RuntimeError>;
+
 /// Describes how one kind of rule file is written for a node, and how the node's acknowledgement is read.
 pub(super) struct RuleUpdate {
     pub label: &'static str,
     pub generation: u64,
-    pub write: fn(&ChatBackend, &NodeSpec) -> Result<(), RuntimeError>,
+    pub write: WriteFiles,
     pub loaded_generation: fn(&Node) -> Option<u64>,
     /// Accessor for the reason that the node rejected the rules.
     pub refused: fn(&mut Node) -> &mut Option<String>,

@@ -196,7 +196,7 @@ impl ChatBackend {
     /// generation. A node that is late blocks nothing: it loads them when it can.
     fn distribute_addresses(&mut self) -> Result<(), BackendError> {
         self.links.generation += 1;
-        self.distribute_links().map(drop)
+        self.distribute_links(ChatBackend::write_tables).map(drop)
     }
 }
 

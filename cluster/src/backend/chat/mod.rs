@@ -272,7 +272,6 @@ impl ChatBackend {
 
     /// Writes the node's link rules and, except for clients, the servers' addresses.
     fn write_tables(&self, spec: &NodeSpec) -> Result<(), RuntimeError> {
-        let path = spec.dir.join(LINKS_FILE);
         private_fs::make_dir(&spec.dir).map_err(|source| RuntimeError::File {
             doing: "make",
             path: spec.dir.clone(),
@@ -288,8 +287,12 @@ impl ChatBackend {
                 &addresses_json(&self.addresses),
             )?;
         }
+        self.write_links(spec)
+    }
+
+    fn write_links(&self, spec: &NodeSpec) -> Result<(), RuntimeError> {
         let json = serde_json::to_vec(&self.links).expect("a link table is JSON");
-        replace_file(&path, &json)
+        replace_file(&spec.dir.join(LINKS_FILE), &json)
     }
 
     /// Handles every event that the nodes have written so far.
