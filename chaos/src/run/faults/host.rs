@@ -5,12 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_tables::internal::{ServerFault, ServerRule};
+use paxosctl_tables::internal::ServerRule;
 
-use super::{ActionOrigin, InjectionId, Job, Run};
-use crate::fault::{DiskDamage, FilePattern};
+use super::{ActionOrigin, InjectionId, Run};
+use crate::fault::DiskDamage;
 use crate::history::{FaultStep, micros};
-use crate::schedule::derive_seed;
 use crate::under_test::{Action, NodeChange};
 
 /// The active disk and clock faults.
@@ -45,51 +44,20 @@ impl super::ActiveFaults {
 }
 
 impl Run<'_> {
-    /// Injects a disk or clock fault on these servers.
+    /// Injects a disk or clock fault.
     pub(super) fn inject_host_fault(
         &mut self,
         injection: InjectionId,
         cause: &ActionOrigin,
-        fault: ServerFault,
-        files: Option<FilePattern>,
-        nodes: Vec<String>,
+        rules: Vec<ServerRule>,
     ) {
-        let id = &cause.fault;
-        let rules = nodes.iter().map(|node| ServerRule {
-            id: id.clone(),
-            node: node.clone(),
-            files: files.clone(),
-            what: fault,
-        });
-        let host_faults = &mut self.faults.host_faults;
-        host_faults.rules.insert(injection, rules.collect());
-        for node in &nodes {
-            host_faults
-                .injections
-                .insert((id.clone(), node.clone()), injection);
+        let (host_faults, nodes) = (&mut self.faults.host_faults, affected_nodes(&rules));
+        for rule in &rules {
+            let key = (rule.id.clone(), rule.node.clone());
+            host_faults.injections.insert(key, injection);
         }
+        host_faults.rules.insert(injection, rules);
         self.apply_host_rules(cause, nodes);
-    }
-
-    /// Kills those of the servers that are running, damages their disks, and holds them down.
-    pub(super) fn damage(
-        &mut self,
-        injection: InjectionId,
-        cause: &ActionOrigin,
-        damage: DiskDamage,
-        files: Option<FilePattern>,
-        nodes: Vec<String>,
-    ) {
-        let mut up = nodes.clone();
-        up.retain(|node| !self.tracker.down().contains(node) || self.is_stopping(node));
-        let seed = derive_seed(self.seed, &cause.fault, u64::from(injection.number));
-        let damage = Action::damage(nodes.clone(), damage, files, seed);
-        if up.is_empty() {
-            self.act(cause, damage);
-        } else {
-            self.run_job(Job::new(cause, Action::Kill { nodes: up }).then(cause, damage));
-        }
-        self.hold_down(injection, &nodes);
     }
 
     /// Skips randomly generated damage during a membership change, when it is not yet known which votes a quorum can

@@ -6,6 +6,7 @@
 mod final_heal;
 mod holds;
 mod host;
+mod injection;
 mod jobs;
 mod members;
 mod operator;
@@ -21,6 +22,7 @@ use paxosctl_tables::link::Rule;
 
 use holds::{Hold, Holds};
 use host::ActiveHostFaults;
+pub use injection::{Injection, NodeStates};
 pub(super) use jobs::Job;
 use members::PendingReconfigs;
 pub(super) use operator::OperatorState;
@@ -32,7 +34,7 @@ use super::{Progress, Run, Task};
 use crate::fault::FaultEffect;
 use crate::history::{ActionLine, FaultStep, Line, micros};
 use crate::record::PresumedLeader;
-use crate::schedule::{ResolveError, ResolvedTarget};
+use crate::schedule::{ResolveError, ResolvedTarget, derive_seed};
 use crate::under_test::{Action, NodeChange};
 
 /// Identifies one injection of one fault.
@@ -82,39 +84,45 @@ impl Run<'_> {
     pub(super) fn inject(&mut self, injection: InjectionId, resolved: ResolvedTarget) -> bool {
         let fault = &self.plan.faults[injection.fault];
         let cause = self.cause(injection, FaultStep::Break);
-        let nodes = match resolved {
-            ResolvedTarget::Nodes(nodes) => nodes,
-            resolved => {
-                let rules = rules(&fault.id, &fault.spec, &resolved);
+        let mut stopping = self.tracker.down().clone();
+        stopping.retain(|node| self.is_stopping(node));
+        let states = NodeStates {
+            down: self.tracker.down(),
+            paused: self.tracker.paused(),
+            stopping: &stopping,
+        };
+        let seed = derive_seed(self.seed, &fault.id, u64::from(injection.number));
+        let nodes = resolved.names();
+        let actions = match Injection::new(&fault.id, &fault.spec, &resolved, states, seed) {
+            Injection::LinkRules(rules) => {
                 self.faults.links.insert(injection, rules);
-                self.apply_links(&cause, resolved.names());
+                self.apply_links(&cause, nodes);
                 return true;
             }
+            Injection::ServerRules(rules) => {
+                self.inject_host_fault(injection, &cause, rules);
+                return true;
+            }
+            Injection::Actions(actions) => actions,
         };
         match fault.spec.effect() {
-            FaultEffect::Kill => {
-                let killed = nodes.clone();
-                self.act(&cause, Action::Kill { nodes: killed });
+            FaultEffect::Damage(damage)
+                if fault.drawn_by.is_some()
+                    && damage.is_permanent()
+                    && self.is_changing_members() =>
+            {
+                self.skip_damage(&cause, damage, nodes);
+                return false;
+            }
+            FaultEffect::Kill | FaultEffect::Stop | FaultEffect::Damage(_) => {
+                self.perform(injection, &cause, actions);
                 self.hold_down(injection, &nodes);
             }
-            FaultEffect::Stop => {
-                let stop = self.prepare_stop(&cause, nodes.clone());
-                self.run_job(stop);
-                self.hold_down(injection, &nodes);
-            }
-            FaultEffect::Restart => self.restart(&cause, nodes, None),
-            FaultEffect::Upgrade(program) => self.restart(&cause, nodes, Some(program)),
-            FaultEffect::Step(step) => self.inject_action(injection, &cause, nodes, step),
-            FaultEffect::Machine(host_fault) => {
-                self.inject_host_fault(injection, &cause, host_fault, fault.spec.files(), nodes)
-            }
-            FaultEffect::Damage(damage) => {
-                let costs_votes = fault.drawn_by.is_some() && damage.is_permanent();
-                if costs_votes && self.is_changing_members() {
-                    self.skip_damage(&cause, damage, nodes);
-                    return false;
+            FaultEffect::Restart | FaultEffect::Upgrade(_) => {
+                for node in &nodes {
+                    self.faults.holds.free(node, Hold::Down);
                 }
-                self.damage(injection, &cause, damage, fault.spec.files(), nodes);
+                self.perform(injection, &cause, actions);
             }
             FaultEffect::Members(change) => {
                 for server in nodes {
@@ -124,10 +132,32 @@ impl Run<'_> {
             FaultEffect::Pause if fault.is_stall() => nodes
                 .into_iter()
                 .for_each(|node| self.begin_stall(injection, &cause, node)),
-            FaultEffect::Pause => self.pause(injection, &cause, nodes),
-            FaultEffect::Links(_) | FaultEffect::Modes => unreachable!("they act on links"),
+            _ => self.perform(injection, &cause, actions),
         }
         true
+    }
+
+    /// Begins the actions of an injection. Of those that take time, there are at most two.
+    fn perform(&mut self, injection: InjectionId, cause: &ActionOrigin, actions: Vec<Action>) {
+        let mut actions = actions.into_iter();
+        while let Some(action) = actions.next() {
+            match action {
+                Action::Resume { .. } => self.act_at_once(cause, action),
+                Action::Pause { nodes } => self.pause(injection, cause, nodes),
+                Action::Step { nodes, step } => self.inject_action(injection, cause, nodes, step),
+                _ => match actions.next() {
+                    None => self.act(cause, action),
+                    Some(next) => {
+                        let mut next_cause = cause.clone();
+                        // The history has the start of a restart as its heal.
+                        if matches!(next, Action::Start { .. } | Action::Upgrade { .. }) {
+                            next_cause.step = FaultStep::Heal;
+                        }
+                        self.run_job(Job::new(cause, action).then(&next_cause, next));
+                    }
+                },
+            }
+        }
     }
 
     fn pause(&mut self, injection: InjectionId, cause: &ActionOrigin, mut nodes: Vec<String>) {
@@ -206,37 +236,6 @@ impl Run<'_> {
                 self.faults.holds.add(node, Hold::Down, injection);
             }
         }
-    }
-
-    /// The job that stops these nodes. A paused process handles SIGTERM only once it continues, so it is resumed now.
-    fn prepare_stop(&mut self, cause: &ActionOrigin, nodes: Vec<String>) -> Job {
-        let paused = intersection(&nodes, self.tracker.paused());
-        if !paused.is_empty() {
-            self.act_at_once(cause, Action::Resume { nodes: paused });
-        }
-        Job::new(cause, Action::Stop { nodes })
-    }
-
-    /// Stops the running nodes and starts all of them, with another `program` if there is one. Releases any fault that held them down.
-    fn restart(&mut self, cause: &ActionOrigin, nodes: Vec<String>, program: Option<String>) {
-        let mut up = nodes.clone();
-        up.retain(|node| !self.tracker.down().contains(node));
-        for node in &nodes {
-            self.faults.holds.free(node, Hold::Down);
-        }
-        let start = match program {
-            Some(program) => Action::Upgrade { nodes, program },
-            None => Action::Start { nodes },
-        };
-        if up.is_empty() {
-            return self.act(cause, start);
-        }
-        let heal = ActionOrigin {
-            step: FaultStep::Heal,
-            ..cause.clone()
-        };
-        let job = self.prepare_stop(cause, up).then(&heal, start);
-        self.run_job(job);
     }
 
     fn apply_links(&mut self, cause: &ActionOrigin, resolved: Vec<String>) {

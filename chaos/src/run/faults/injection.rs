@@ -1,0 +1,91 @@
+//! Translates a fault into rules or actions. Plans and the fault commands share this, so that a manual fault and its
+//! exported plan act alike.
+
+use std::collections::BTreeSet;
+
+use paxosctl_tables::internal::ServerRule;
+use paxosctl_tables::link::Rule;
+
+use super::{intersection, members, rules};
+use crate::fault::{FaultEffect, FaultSpec};
+use crate::schedule::ResolvedTarget;
+use crate::under_test::Action;
+
+/// The means by which one fault is injected.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Injection {
+    /// Rules that join those of the other active link faults.
+    LinkRules(Vec<Rule>),
+    /// Rules that join those of the other active disk, clock and address faults.
+    ServerRules(Vec<ServerRule>),
+    /// Actions, each of which begins when the previous action has ended.
+    Actions(Vec<Action>),
+}
+
+/// The nodes that are not simply running.
+#[derive(Debug, Clone, Copy)]
+pub struct NodeStates<'a> {
+    pub down: &'a BTreeSet<String>,
+    pub paused: &'a BTreeSet<String>,
+    /// The nodes that count as down, but have not exited yet.
+    pub stopping: &'a BTreeSet<String>,
+}
+
+impl Injection {
+    /// The injection of the fault named `id`. `seed` determines where a disk is damaged.
+    pub fn new(
+        id: &str,
+        spec: &FaultSpec,
+        target: &ResolvedTarget,
+        states: NodeStates<'_>,
+        seed: u64,
+    ) -> Injection {
+        let ResolvedTarget::Nodes(nodes) = target.clone() else {
+            return Injection::LinkRules(rules(id, spec, target));
+        };
+        let mut up = nodes.clone();
+        up.retain(|node| !states.down.contains(node));
+        // A paused process handles SIGTERM only once it continues.
+        let resume = Action::Resume {
+            nodes: intersection(&nodes, states.paused),
+        };
+        let (mut actions, last) = match spec.effect() {
+            FaultEffect::Kill => (Vec::new(), Action::Kill { nodes }),
+            FaultEffect::Pause => (Vec::new(), Action::Pause { nodes }),
+            FaultEffect::Step(step) => (Vec::new(), Action::Step { nodes, step }),
+            FaultEffect::Stop => (vec![resume], Action::Stop { nodes }),
+            FaultEffect::Restart => (
+                vec![resume, Action::Stop { nodes: up }],
+                Action::Start { nodes },
+            ),
+            FaultEffect::Upgrade(program) => (
+                vec![resume, Action::Stop { nodes: up }],
+                Action::Upgrade { nodes, program },
+            ),
+            FaultEffect::Damage(damage) => {
+                let mut alive = nodes.clone();
+                alive.retain(|node| up.contains(node) || states.stopping.contains(node));
+                let damage = Action::damage(nodes, damage, spec.files(), seed);
+                (vec![Action::Kill { nodes: alive }], damage)
+            }
+            FaultEffect::Members(change) => {
+                let servers = nodes.into_iter();
+                let actions = servers.map(|server| members::action(change, server));
+                return Injection::Actions(actions.collect());
+            }
+            FaultEffect::Machine(what) => {
+                let rules = nodes.into_iter().map(|node| ServerRule {
+                    id: id.to_owned(),
+                    node,
+                    files: spec.files(),
+                    what,
+                });
+                return Injection::ServerRules(rules.collect());
+            }
+            FaultEffect::Links(_) | FaultEffect::Modes => unreachable!("they act on links"),
+        };
+        actions.retain(|action| !action.has_no_nodes());
+        actions.push(last);
+        Injection::Actions(actions)
+    }
+}
