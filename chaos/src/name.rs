@@ -156,7 +156,7 @@ pub(crate) fn is_reserved(name: &str) -> bool {
 }
 
 /// Sorts node names alphabetically, but servers by their number: s2 comes before s10.
-pub(crate) fn sort(names: &mut [String]) {
+pub fn sort(names: &mut [String]) {
     let key = |name: &String| match server_of(name).strip_prefix('s') {
         Some(digits) if looks_like_server(server_of(name)) => {
             format!("s{digits:0>5}{}", &name[1 + digits.len()..])

@@ -36,7 +36,7 @@ pub use coverage::CoverageArgs;
 pub use explore::ExploreArgs;
 pub use image::ImageCommand;
 pub(crate) use index::command_index;
-pub use inject::{ClusterArg, FaultCommand, MembersCommand};
+pub use inject::{ClusterArg, FaultCommand, FaultOptions, HealArgs, MembersCommand};
 pub(crate) use inject::{link_hint, quoting_hint};
 pub use keep::KeepArgs;
 pub use maelstrom::{LatencyDist, MaelstromArgs, MaelstromCommand};
@@ -131,16 +131,10 @@ pub enum CliCommand {
         #[arg(id = "target", value_name = "TARGET", required = true)]
         targets: Vec<String>,
         #[command(flatten)]
-        on: ClusterArg,
+        options: FaultOptions,
     },
     /// Heal manually injected faults, and restart killed or stopped nodes
-    Heal {
-        /// Heal only these nodes: s1, leader, a Compose service name, … [default: everything]
-        #[arg(value_name = "TARGET")]
-        targets: Vec<String>,
-        #[command(flatten)]
-        on: ClusterArg,
-    },
+    Heal(HealArgs),
     #[command(flatten)]
     Members(MembersCommand),
     /// Show a running cluster's nodes and active faults

@@ -37,16 +37,12 @@ pub mod plans {
 
 #[doc(hidden)]
 pub mod process {
-    pub use crate::program::process::{
-        Identity, ProcStat, RELEASED_FILE, Runtime, die_with_parent,
-    };
+    pub use crate::program::process::{Identity, ProcStat, Runtime, die_with_parent};
 }
 
 #[doc(hidden)]
 pub mod state {
-    pub use crate::program::state::{
-        Clusters, FaultRecord, RunningCluster, RunningNode, read_secret,
-    };
+    pub use crate::program::state::{Clusters, FaultRecord, read_secret};
 }
 
 #[doc(hidden)]

@@ -30,7 +30,7 @@ pub struct ServerEndpoints {
     /// Set if the servers run in isolated hosts.
     pub hosts: Option<NodeHosts>,
     pub places: ServerAddresses,
-    /// Paused servers, which are skipped because they would not respond.
+    /// Servers that are skipped because they would not respond.
     pub paused: BTreeSet<ServerId>,
 }
 
@@ -55,8 +55,6 @@ pub struct MemberReport {
 pub struct MembershipView {
     /// In ascending order of server.
     pub answers: Vec<MemberReport>,
-    /// Servers of an older version, which do not support the query.
-    pub of_earlier_version: Vec<ServerId>,
 }
 
 impl MembershipGoal {
@@ -79,16 +77,10 @@ impl MembershipGoal {
 impl ServerEndpoints {
     /// Queries all servers concurrently, and requests the change if one is given.
     pub fn query(&self, goal: Option<MembershipGoal>) -> MembershipView {
-        let mut view = MembershipView::default();
-        for (server, response) in
-            self.query_each(|server, observer| query_server(server, observer, goal))
-        {
-            match response {
-                (status, Some(members)) => view.answers.push(MemberReport { status, members }),
-                (_, None) => view.of_earlier_version.push(server),
-            }
+        let reports = self.query_each(|server, observer| query_server(server, observer, goal));
+        MembershipView {
+            answers: reports.into_iter().map(|(_, report)| report).collect(),
         }
-        view
     }
 
     /// The status of each server that responds.
@@ -98,7 +90,7 @@ impl ServerEndpoints {
     }
 
     /// Runs a query on all servers concurrently. Returns the successful results in ascending order of server.
-    fn query_each<T: Send>(
+    pub fn query_each<T: Send>(
         &self,
         query: impl Fn(ServerId, &mut StatusClient) -> Result<T, ObserverError> + Sync,
     ) -> Vec<(ServerId, T)> {
@@ -121,23 +113,17 @@ impl ServerEndpoints {
     }
 }
 
-/// Queries a server's status and, unless its version is too old, its membership. Also requests the change, if one is
-/// given.
+/// Queries a server's status and membership. Also requests the change, if one is given.
 fn query_server(
     server: ServerId,
     observer: &mut StatusClient,
     goal: Option<MembershipGoal>,
-) -> Result<(ServerStatus, Option<MembersStatus>), ObserverError> {
+) -> Result<MemberReport, ObserverError> {
     let status = observer.status()?;
-    let members = match observer.members() {
-        Ok(members) => members,
-        // An older server closes the connection on a message that it cannot parse.
-        Err(ObserverError::Closed | ObserverError::Broken(_)) => return Ok((status, None)),
-        Err(error) => return Err(error),
-    };
+    let members = observer.members()?;
     let wish = goal.and_then(|goal| goal.change_for(server, members.incarnation));
     let members = wish.map_or(Ok(members), |wish| observer.wish(wish))?;
-    Ok((status, Some(members)))
+    Ok(MemberReport { status, members })
 }
 
 impl MembershipView {
@@ -327,7 +313,6 @@ mod tests {
     fn membership_view(reports: impl IntoIterator<Item = MemberReport>) -> MembershipView {
         MembershipView {
             answers: reports.into_iter().collect(),
-            of_earlier_version: Vec::new(),
         }
     }
 

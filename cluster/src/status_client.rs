@@ -7,7 +7,7 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use paxosctl_node::ids::Slot;
+use paxosctl_node::ids::{ClientId, Slot};
 use paxosctl_node::io::address_text;
 use paxosctl_node::members::MembershipChange;
 use paxosctl_node::value::Value;
@@ -234,6 +234,21 @@ impl StatusClient {
             let wanted = usize::try_from(missing).unwrap_or(usize::MAX);
             values.extend(page.into_iter().take(wanted));
         }
+    }
+
+    /// Performs a linearizable read of the chat's length.
+    ///
+    /// # Errors
+    /// The server did not respond in time, as without a leader that has a quorum.
+    pub fn read(&mut self) -> Result<u64, ObserverError> {
+        let (client, id) = (ClientId(0), 1);
+        self.request(
+            &ClientMessage::Read { client, id },
+            |response| match response {
+                ServerMessage::ReadResult { length, .. } => Some(length),
+                _ => None,
+            },
+        )
     }
 
     /// Sends a request and returns the first message that is its response.

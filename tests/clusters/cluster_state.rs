@@ -1,5 +1,5 @@
-//! `up`, `down` and `ps` with synthetic state files, whose processes are running, paused or killed, or whose PIDs were
-//! reused.
+//! `up`, `down` and `ps` with the state of a chat that an earlier release started without a supervisor. Its processes
+//! are running, paused or killed, or their PIDs were reused.
 
 use std::fs;
 use std::os::unix::process::CommandExt;
@@ -8,7 +8,8 @@ use std::process::{Child, Command, Stdio};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use paxosctl::process::Identity;
-use paxosctl::state::{Clusters, RunningCluster, RunningNode};
+use paxosctl::state::Clusters;
+use serde_json::{Value, json};
 
 use crate::support::{Workdir, wait_until};
 
@@ -53,7 +54,7 @@ impl DummyProcess {
         killpg(Pid::from_raw(self.child.id() as i32), signal).expect("signalled");
     }
 
-    fn node(&self, name: &str) -> RunningNode {
+    fn node(&self, name: &str) -> Value {
         node(name, self.identity)
     }
 }
@@ -65,24 +66,24 @@ impl Drop for DummyProcess {
     }
 }
 
-fn node(name: &str, identity: Identity) -> RunningNode {
-    RunningNode {
-        name: name.into(),
-        address: "127.0.0.1:9".parse().ok(),
-        dir: name.into(),
-        arguments: Vec::new(),
-        identity,
-    }
+fn node(name: &str, identity: Identity) -> Value {
+    json!({
+        "name": name, "address": "127.0.0.1:9", "dir": name, "arguments": [],
+        "pid": identity.pid, "start_ticks": identity.start_ticks,
+    })
 }
 
-/// Writes the state of a cluster that `up` would have started.
-fn write_cluster_state(workdir: &Workdir, name: &str, nodes: Vec<RunningNode>) {
-    let clusters = Clusters::new(&workdir.path().join(".paxosctl"));
-    fs::create_dir_all(clusters.cluster_dir(name)).expect("a directory");
-    let balancer = "127.0.0.1:9".parse().expect("an address");
-    let plan = workdir.write_file("chat.yaml", PLAN);
-    let cluster = RunningCluster::new(name, &plan, 7, balancer, None, nodes);
-    clusters.write(&cluster).expect("written");
+/// Writes the state of a cluster as 1879b1c5 did.
+fn write_cluster_state(workdir: &Workdir, name: &str, nodes: Vec<Value>) {
+    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").expect("a boot id");
+    let state = json!({
+        "version": 1, "name": name, "plan": workdir.write_file("chat.yaml", PLAN), "cluster": "0000000000000007",
+        "boot": boot.trim(), "balancer": "127.0.0.1:9", "keeper": null, "nodes": nodes,
+    });
+    workdir.write_file(
+        &format!(".paxosctl/clusters/{name}/state.json"),
+        &state.to_string(),
+    );
 }
 
 fn is_up(workdir: &Workdir, name: &str) -> bool {
@@ -112,11 +113,7 @@ fn down_ends_running_paused_and_stubborn_processes() {
     write_cluster_state(&workdir, "chat", nodes);
     let down = workdir.run(&["down"]);
     down.expect_code(0);
-    assert!(
-        down.stderr.contains("`chat` is down (3 processes stopped)"),
-        "{}",
-        down.stderr
-    );
+    assert!(down.stderr.contains("`chat` is down"), "{}", down.stderr);
     for process in [&running, &paused, &stubborn] {
         assert!(process.identity.group_is_empty());
     }
@@ -134,7 +131,6 @@ fn down_after_everything_was_killed_clears_the_state() {
     write_cluster_state(&workdir, "chat", vec![node]);
     let ps = workdir.run(&["ps"]);
     ps.expect_code(0);
-    assert!(ps.stdout.contains("down"), "{}", ps.stdout);
     assert!(ps.stderr.contains("paxosctl down chat"), "{}", ps.stderr);
     let down = workdir.run(&["down", "chat"]);
     down.expect_code(0);
@@ -161,28 +157,33 @@ fn a_process_under_a_reused_pid_is_left_alone() {
 }
 
 #[apply(fast!)]
-fn ps_tells_up_paused_and_down_apart() {
+fn only_down_accepts_the_cluster_of_an_earlier_release() {
     let workdir = Workdir::new();
-    let (running, paused) = (DummyProcess::start(false), DummyProcess::start(false));
-    paused.signal(Signal::SIGSTOP);
-    wait_until("it stops", || paused.identity.is_stopped().then_some(()));
-    let gone = Identity {
-        start_ticks: 1,
-        ..running.identity
-    };
-    let nodes = vec![running.node("s1"), paused.node("s2"), node("s3", gone)];
-    write_cluster_state(&workdir, "chat", nodes);
-    let ps = workdir.run(&["ps"]);
-    ps.expect_code(0);
-    let row = |name: &str| {
-        let line = ps.stdout.lines().find(|line| line.starts_with(name));
-        let words: Vec<&str> = line.expect("a row").split_whitespace().collect();
-        words[..3].join(" ")
-    };
-    assert_eq!(row("s1"), format!("s1 up {}", running.child.id()));
-    assert_eq!(row("s2"), format!("s2 paused {}", paused.child.id()));
-    assert_eq!(row("s3"), "s3 down -");
-    assert!(ps.stderr.contains("s1 does not respond"), "{}", ps.stderr);
+    let (node, healer) = (DummyProcess::start(false), DummyProcess::start(false));
+    write_cluster_state(&workdir, "chat", vec![node.node("s1")]);
+    let faults =
+        json!({"version": 1, "faults": 1, "links": [], "down": [], "healers": [healer.identity]});
+    workdir.write_file(".paxosctl/clusters/chat/by_hand.json", &faults.to_string());
+    for command in [
+        "ps",
+        "kill s1",
+        "heal",
+        "members",
+        "add s2",
+        "chat",
+        "watch --no-open",
+    ] {
+        let output = workdir.run(&Vec::from_iter(command.split(' ')));
+        let refusal = "an earlier release of paxosctl runs the cluster `chat`; restart it with `paxosctl down chat`";
+        assert!(
+            output.expect_code(3).stderr.contains(refusal),
+            "{command}: {}",
+            output.stderr
+        );
+    }
+    assert!(node.identity.is_alive());
+    workdir.run(&["down"]).expect_code(0);
+    assert!(!node.identity.is_alive() && !healer.identity.is_alive());
 }
 
 #[apply(fast!)]

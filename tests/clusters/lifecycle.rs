@@ -329,7 +329,7 @@ fn a_node_of_a_detached_cluster_is_restarted_dead_or_alive() {
     let before = pid_of("s2");
     let restarted = workdir.run(&["restart", "s2"]);
     restarted.expect_code(0);
-    assert_eq!(restarted.stderr, "restart s2 → s2 (gone, then started)\n");
+    assert_eq!(restarted.stderr, "restart s2 → s2 (exit 0, then started)\n");
     assert_ne!(pid_of("s2"), before);
     let unknown = workdir.run(&["restart", "s9"]);
     unknown.expect_code(2);
@@ -340,13 +340,7 @@ fn a_node_of_a_detached_cluster_is_restarted_dead_or_alive() {
     workdir.run(&["restart", "s1"]).expect_code(3);
 
     let (up, _) = spawn_until_stderr(&workdir, &["up", "small.yaml"], "is ready", 1);
-    let refused = workdir.run(&["restart", "s1"]);
-    refused.expect_code(2);
-    assert!(
-        refused.stderr.contains("in the foreground"),
-        "{}",
-        refused.stderr
-    );
+    workdir.run(&["restart", "s1"]).expect_code(0);
     signal(&up, Signal::SIGINT);
     wait_for_exit(up).expect_code(130);
     assert_no_processes(&workdir);

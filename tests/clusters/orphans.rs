@@ -1,4 +1,4 @@
-//! A node dies with the paxosctl that started it, however that exits, unless the node was released.
+//! A node dies with the paxosctl that started it, however that exits.
 //!
 //! The test binary plays all three generations: the test starts a parent, the parent starts a node, and the test kills
 //! the parent.
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
-use paxosctl::process::{Identity, RELEASED_FILE, die_with_parent};
+use paxosctl::process::{Identity, die_with_parent};
 
 use crate::harness::ROLE_FLAG;
 use crate::support::{Workdir, wait_until};
@@ -44,12 +44,8 @@ fn write_atomically(dir: &Path, file: &str, text: &str) {
     fs::rename(new, path).expect("renamed");
 }
 
-/// Waits for the content too: a node creates [`RELEASED_FILE`] before it writes it.
 fn wait_for_file(dir: &Path, file: &str) -> String {
-    wait_until(file, || {
-        let text = fs::read_to_string(dir.join(file)).ok();
-        text.filter(|text| !text.is_empty())
-    })
+    wait_until(file, || fs::read_to_string(dir.join(file)).ok())
 }
 
 #[apply(role!)]
@@ -68,7 +64,7 @@ fn parent_role() {
 fn node_role() {
     let dir = role_dir();
     let parent = std::env::var(PARENT).expect("told").parse().expect("a pid");
-    match die_with_parent(parent, &dir) {
+    match die_with_parent(parent) {
         Ok(()) => write_atomically(&dir, "node", &std::process::id().to_string()),
         Err(error) => {
             write_atomically(&dir, "refused", &error.to_string());
@@ -134,23 +130,6 @@ fn a_paused_node_dies_too() {
     wait_until("the node stops", || pair.node.is_stopped().then_some(()));
     pair.kill_parent();
     wait_until("the node dies", || (!pair.node.is_alive()).then_some(()));
-}
-
-#[apply(fast!)]
-fn a_released_node_lives_on() {
-    let workdir = Workdir::new();
-    let mut pair = ProcessPair::start(&workdir);
-    pair.signal_node(Signal::SIGUSR2);
-    let released = wait_for_file(workdir.path(), RELEASED_FILE);
-    assert_eq!(released, pair.node.pid.to_string());
-    pair.kill_parent();
-    // Wait for reparenting, which the kernel does after sending parent-death signals.
-    wait_until("the node is adopted", || {
-        let stat = fs::read_to_string(format!("/proc/{}/stat", pair.node.pid)).ok()?;
-        let parent = stat.rsplit_once(") ")?.1.split(' ').nth(1)?;
-        (parent != pair.parent.id().to_string()).then_some(())
-    });
-    assert!(pair.node.is_alive());
 }
 
 #[apply(fast!)]

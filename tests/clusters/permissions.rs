@@ -9,12 +9,14 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 
 use crate::harness::{Need, require};
 use crate::support::hosts::NOBODY;
 use crate::support::live_cluster::LiveCluster;
-use crate::support::{Output, Workdir, wait_for_exit, wait_until};
+use crate::support::{Output, Workdir, is_alive, wait_for_exit, wait_until};
 
 const PLAN: &str = "\
 version: 1
@@ -188,10 +190,16 @@ fn cluster_in_another_namespace_or_machine_is_left_alone() {
         fs::write(&path, &here).expect("written");
     }
     // Once all processes of the other container are gone, its state can be cleared.
+    let supervisor = workdir.supervisor("live").expect("it runs");
     edit_state(&workdir, &other_container);
     for name in ["balancer", "s1", "s2", "s3"] {
         live.node(name).kill();
     }
+    workdir.run(&["down"]).expect_code(3);
+    kill(Pid::from_raw(supervisor as i32), Signal::SIGKILL).expect("killed");
+    wait_until("the supervisor is gone", || {
+        (!is_alive(supervisor)).then_some(())
+    });
     let output = workdir.run(&["down"]);
     output.expect_code(0);
     assert!(
@@ -200,71 +208,4 @@ fn cluster_in_another_namespace_or_machine_is_left_alone() {
         output.stderr
     );
     assert!(!path.exists());
-}
-
-#[apply(fast!)]
-fn legacy_cluster_without_a_secret_is_reachable() {
-    let workdir = workdir();
-    let live = LiveCluster::up(&workdir, "plan.yaml");
-    let path = workdir.path().join(STATE);
-    let old = fs::read_to_string(&path).expect("a state file");
-    live.down();
-    // Start the nodes as the earlier version did: without a secret, and without a PID namespace in the state.
-    let mut state: Value = serde_json::from_str(&old).expect("JSON");
-    let state_fields = state.as_object_mut().expect("an object");
-    state_fields.remove("pid_namespace").expect("written down");
-    state_fields.remove("host").expect("written down");
-    let mut nodes = Vec::new();
-    for node in state["nodes"].as_array_mut().expect("nodes") {
-        let arguments = node["arguments"].as_array_mut().expect("arguments");
-        let flag = arguments
-            .iter()
-            .position(|arg| decode_argument(arg) == "--secret");
-        let flag = flag.expect("a secret");
-        arguments.drain(flag..flag + 2);
-        let args: Vec<String> = arguments.iter().map(decode_argument).collect();
-        let args: Vec<&str> = args.iter().map(String::as_str).collect();
-        let mut node_alone = workdir.command(&args);
-        let child = node_alone.process_group(0).spawn().expect("a node");
-        let identity = paxosctl::process::Identity::from_pid(child.id()).expect("it runs");
-        node["pid"] = identity.pid.into();
-        node["start_ticks"] = identity.start_ticks.into();
-        nodes.push(child);
-    }
-    fs::write(&path, state.to_string()).expect("written");
-    wait_until("ps finds a leader", || {
-        workdir.run(&["ps"]).stdout.contains("leader").then_some(())
-    });
-    let chat = workdir
-        .command(&["chat", "--name", "ann"])
-        .spawn()
-        .expect("a chat");
-    wait_for_exit(chat).expect_code(0);
-    // The test is the nodes' parent and must reap them, because `down` waits for that.
-    let reaper = std::thread::spawn(|| {
-        nodes
-            .into_iter()
-            .map(wait_for_exit)
-            .collect::<Vec<Output>>()
-    });
-    let output = workdir.run(&["down"]);
-    output.expect_code(0);
-    assert!(
-        output.stderr.contains("4 processes stopped"),
-        "{}",
-        output.stderr
-    );
-    for node in reaper.join().expect("all ended") {
-        let warnings = node.stderr.matches("this cluster has no secret");
-        assert_eq!(warnings.count(), 1, "{}", node.stderr);
-    }
-}
-
-/// Decodes an argument from the state file, which stores it as a list of bytes.
-fn decode_argument(argument: &Value) -> String {
-    let bytes = argument["Unix"].as_array().expect("bytes");
-    let bytes = bytes
-        .iter()
-        .map(|byte| byte.as_u64().expect("a byte") as u8);
-    String::from_utf8(bytes.collect()).expect("text")
 }

@@ -102,7 +102,7 @@ fn chat(workdir: &Workdir, line: &str) {
 #[apply(costly!)]
 fn injected_faults_export_as_a_runnable_plan() {
     let workdir = up();
-    expect_stderr(&workdir, &["kill", "s2"], 0, "kill s2 → s2 (gone)");
+    expect_stderr(&workdir, &["kill", "s2"], 0, "kill s2 → s2 (signal 9)");
     assert_eq!(node_state(&workdir, "s2"), "down");
     expect_stderr(&workdir, &["restart", "s2"], 0, "restart s2 → s2 (started)");
     assert_eq!(node_state(&workdir, "s2"), "up");
@@ -212,7 +212,7 @@ fn selectors_resolve_as_in_plans() {
     let killed = workdir.run(&["kill", "leader"]);
     let (_, killed) = killed.expect_code(0).stderr.split_once("→ ").expect("who");
     let (leader, rest) = killed.split_once(' ').expect("what happened to it");
-    assert!(rest.starts_with("(gone)"), "{killed}");
+    assert!(rest.starts_with("(signal 9)"), "{killed}");
     // The `followers` selector waits until a new leader is elected.
     let pause = ["pause", "followers", "--for", "100ms"];
     let it_is_down = format!("{leader}: no effect: it is down");
@@ -243,7 +243,7 @@ fn selectors_resolve_as_in_plans() {
         &workdir,
         &["restart", "balancer"],
         0,
-        "resumed, then gone, then started",
+        "resumed, then exit 0, then started",
     );
     assert_eq!(node_state(&workdir, "balancer"), "up");
     // `down` also terminates paused nodes.
@@ -426,8 +426,10 @@ fn disk_faults_work_on_the_chat() {
     }
     down(&workdir);
     // The next cluster in these directories starts without disk faults.
+    workdir.run(&["up", "chat.yaml", "-d"]).expect_code(0);
     let table = ".paxosctl/clusters/chat/s1/machine.json";
     assert!(!workdir.path().join(table).exists());
+    down(&workdir);
 }
 
 #[apply(slow!)]
@@ -491,20 +493,6 @@ fn interrupt_heals_a_timed_fault() {
     down(&workdir);
 }
 
-/// PIDs of the processes that wait to heal a timed fault, read from the cluster directory.
-fn healer_pids(workdir: &Workdir) -> Vec<u32> {
-    let path = workdir.path().join(".paxosctl/clusters/chat/by_hand.json");
-    let text = fs::read(path).expect("something is broken by hand");
-    let in_force: Value = serde_json::from_slice(&text).expect("JSON");
-    let healers = in_force["healers"].as_array().expect("healers").iter();
-    let pid = |healer: &Value| {
-        healer["pid"]
-            .as_u64()
-            .and_then(|pid| u32::try_from(pid).ok())
-    };
-    healers.map(|healer| pid(healer).expect("a pid")).collect()
-}
-
 #[apply(slow!)]
 fn timed_fault_heals_after_its_command_is_killed() {
     let workdir = up();
@@ -524,17 +512,13 @@ fn timed_fault_heals_after_its_command_is_killed() {
 }
 
 #[apply(fast!)]
-fn healer_exits_with_the_cluster() {
+fn timed_command_exits_with_the_cluster() {
     let workdir = up();
     let arguments = ["delay", "s1->s2", "--by", "5ms", "--for", "100s"];
     let (delay, stderr) = spawn_until_stderr(&workdir, &arguments, "Ctrl-C heals it now", 1);
-    let healer_pids = healer_pids(&workdir);
-    assert_eq!(healer_pids.len(), 1);
     down(&workdir);
-    let healer = format!("/proc/{}", healer_pids[0]);
     wait_for_exit(delay).expect_code(3);
-    assert!(!PathBuf::from(healer).exists());
-    wait_for_stderr(&stderr, "the cluster was stopped by another command");
+    wait_for_stderr(&stderr, "the cluster `chat` was stopped");
 }
 
 #[apply(fast!)]
@@ -543,15 +527,10 @@ fn foreground_cluster_logs_injected_faults() {
     workdir.write_file("chat.yaml", PLAN);
     let (up, stderr) = spawn_until_stderr(&workdir, &["up", "chat.yaml"], "is ready", 1);
     workdir.run(&["kill", "s2"]).expect_code(0);
-    wait_for_stderr(&stderr, "s2       | exited: signal 9");
-    expect_stderr(&workdir, &["restart", "s2"], 2, "in the foreground");
-    let after = ["kill", "s3", "--restart-after", "1s"];
-    expect_stderr(&workdir, &after, 2, "in the foreground");
+    wait_for_stderr(&stderr, "kill s2 → s2 (signal 9)");
     workdir.run(&["drop", "s1<->s3"]).expect_code(0);
     wait_for_stderr(&stderr, "applied network fault rules, version 1");
-    expect_stderr(&workdir, &["heal"], 3, "cannot restart s2");
-    let again = workdir.run(&["heal"]).stderr;
-    assert!(!again.contains("nothing to heal"), "{again}");
+    expect_stderr(&workdir, &["heal"], 0, "heal all → s2 (started)");
     kill(Pid::from_raw(up.id() as i32), Signal::SIGINT).expect("signalled");
     wait_for_exit(up).expect_code(130);
     wait_until("every process of the place is gone", || {

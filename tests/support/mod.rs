@@ -26,6 +26,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use paxosctl::state::Clusters;
 use paxosctl_hosts::process::Identity;
 
 use crate::harness::find_program;
@@ -193,6 +194,12 @@ impl Workdir {
         self.run(&Vec::from_iter(arguments.split(' ')))
     }
 
+    /// PID of a cluster's supervisor, if that is alive.
+    pub fn supervisor(&self, cluster: &str) -> Option<u32> {
+        let state = Clusters::new(&self.path().join(".paxosctl")).any(cluster);
+        Some(state.ok()??.supervisor()?.pid)
+    }
+
     /// PIDs of all processes with this directory on their command line.
     pub fn processes(&self) -> Vec<u32> {
         processes_matching(&self.path().display().to_string())
@@ -201,7 +208,11 @@ impl Workdir {
 
 impl Drop for Workdir {
     fn drop(&mut self) {
-        for pid in self.processes() {
+        // A supervisor does not have the directory on its command line.
+        let clusters = fs::read_dir(self.path().join(".paxosctl/clusters"));
+        let names = clusters.into_iter().flatten().flatten();
+        let supervisors = names.filter_map(|entry| self.supervisor(entry.file_name().to_str()?));
+        for pid in supervisors.chain(self.processes()) {
             let _ = kill(Pid::from_raw(pid as i32), Signal::SIGKILL);
         }
     }

@@ -6,6 +6,7 @@ use paxosctl_judge::OrderBy;
 use paxosctl_node::net_faults::Mode;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
 
 use super::{link_names, shapes};
 use crate::fault::{
@@ -22,7 +23,7 @@ const BALANCER: &str = "balancer";
 pub type Locator<'a> = dyn FnMut(&ServerQuery) -> Result<String, String> + 'a;
 
 /// Known state of the cluster.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterView {
     /// s1 … sN, up or not.
     pub servers: Vec<String>,
@@ -60,7 +61,7 @@ impl ClusterView {
 }
 
 /// The nodes or links that a fault acts on.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ResolvedTarget {
     Nodes(Vec<String>),
     /// Directed links as sender and receiver, without self-links or duplicates.

@@ -19,19 +19,6 @@ pub struct HostFaultTables {
 }
 
 impl HostFaultTables {
-    /// Resumes from the tables that servers already have.
-    pub fn from_tables(tables: BTreeMap<String, HostFaults>) -> HostFaultTables {
-        let generations = tables.values().map(|table| table.generation);
-        HostFaultTables {
-            generation: generations.max().unwrap_or(0),
-            rules: (tables.iter())
-                .map(|(node, table)| (node.clone(), ServerRule::from_host_rules(&table.rules)))
-                .collect(),
-            tables,
-            retired: BTreeMap::new(),
-        }
-    }
-
     /// Generation of the latest update.
     pub fn generation(&self) -> u64 {
         self.generation

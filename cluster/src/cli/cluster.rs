@@ -35,14 +35,20 @@ pub struct UpArgs {
     /// The cluster's name, to run several side by side [default: the plan's name]
     #[arg(long, visible_alias = "cluster")]
     pub name: Option<String>,
+    /// Stop the cluster when this process exits, such as a test runner
+    #[arg(long, value_name = "PID")]
+    pub owner: Option<u32>,
+    /// Once the cluster is ready, print its status as JSON, like `paxosctl ps --json`
+    #[arg(long)]
+    pub json: bool,
     /// Delete the data left by an earlier `up` of this cluster
     #[arg(long)]
     pub fresh: bool,
     /// Kind of storage for the servers' data; overrides the plan
     #[arg(long, value_enum, value_name = "KIND")]
     pub disk: Option<DiskArg>,
-    /// Start the servers on copies of DIR/s1, DIR/s2, …, such as a crash state saved by `crash`
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["fresh", "restored"])]
+    /// Start the servers on copies of DIR/s1, DIR/s2, …, such as a crash state saved by `crash`; needs --fresh if the cluster has data
+    #[arg(long, value_name = "DIR", conflicts_with = "restored")]
     pub on: Option<PathBuf>,
     /// Paxos chat only: the servers' directories were restored from backups of different times; continue from their
     /// combined contents

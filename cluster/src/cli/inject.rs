@@ -1,10 +1,15 @@
 //! The arguments of the manual fault commands. Selectors, links and durations use plan syntax and are parsed by the
 //! plan parser.
 
+use std::time::Duration;
+
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use paxosctl_engine::fault::{FaultKind, HealPolicy, KINDS, ParamType, SelectorKind};
+use paxosctl_engine::plan::parse_duration;
 use paxosctl_tables::ServerId;
+
+use crate::program::supervisor::FaultId;
 
 /// Selects the cluster that a command acts on.
 #[derive(Debug, Args)]
@@ -12,6 +17,34 @@ pub struct ClusterArg {
     /// The cluster's name; required if several are running
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
+}
+
+/// The options of every command that injects or heals a fault.
+#[derive(Debug, Args)]
+pub struct FaultOptions {
+    /// Print the fault's id and the observed changes as JSON
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    pub on: ClusterArg,
+}
+
+#[derive(Debug, Args)]
+pub struct HealArgs {
+    /// Heal only these nodes: s1, leader, a Compose service name, … [default: everything]
+    #[arg(value_name = "TARGET")]
+    pub targets: Vec<String>,
+    /// Heal only this fault, such as h2; `paxosctl ps` lists the ids
+    #[arg(long, conflicts_with = "targets")]
+    pub id: Option<FaultId>,
+    /// Return only when the servers are ready, and the chat's logs are level
+    #[arg(long)]
+    pub wait: bool,
+    /// With --wait: fail after this time, and name what is missing
+    #[arg(long, value_name = "TIME", default_value = "30s", requires = "wait", value_parser = parse_duration)]
+    pub timeout: Duration,
+    #[command(flatten)]
+    pub options: FaultOptions,
 }
 
 /// A parsed fault command. The subcommands are generated from the fault kinds.
@@ -24,7 +57,7 @@ pub struct FaultCommand {
     pub parameters: Vec<(&'static str, String)>,
     /// The plan key for the duration, and its value.
     pub duration: Option<(&'static str, String)>,
-    pub on: ClusterArg,
+    pub options: FaultOptions,
 }
 
 /// The fault kinds that have a command.
@@ -115,7 +148,7 @@ fn command(kind: &'static FaultKind) -> Command {
     }
     let command = Command::new(command_name(kind)).args(arguments);
     // Set the description last, because the added arguments bring their own.
-    ClusterArg::augment_args(command).about(kind.about)
+    FaultOptions::augment_args(command).about(kind.about)
 }
 
 /// Advice for a link or partition that the shell may have split or redirected.
@@ -200,7 +233,7 @@ impl FromArgMatches for FaultCommand {
                 .filter_map(|key| Some((key.name, text(key.name)?)))
                 .collect(),
             duration: duration_option(kind).and_then(|(key, _)| Some((key, text(key)?))),
-            on: ClusterArg::from_arg_matches(matches)?,
+            options: FaultOptions::from_arg_matches(matches)?,
         })
     }
 
@@ -225,20 +258,20 @@ pub enum MembersCommand {
         /// The next unused name, such as s4, or the name of a removed server
         server: ServerId,
         #[command(flatten)]
-        on: ClusterArg,
+        options: FaultOptions,
     },
     /// Paxos chat: remove a server; its data is archived
     Remove {
         /// The server: s2, leader, follower, "server-of(ann)", …; a leader hands over first
         target: String,
         #[command(flatten)]
-        on: ClusterArg,
+        options: FaultOptions,
     },
     /// Paxos chat: give a server an empty disk for its damaged one, so that it votes again
     Replace {
         /// The server: s2, leader, follower, "server-of(ann)", …
         target: String,
         #[command(flatten)]
-        on: ClusterArg,
+        options: FaultOptions,
     },
 }

@@ -25,15 +25,12 @@ pub fn chat(args: ChatArgs, clusters: Clusters) -> Result<Exit, Failure> {
     let name = name::parse_client_name(&name)
         .map_err(|error| Failure::Usage(format!("{error}; choose another: `--name NAME`")))?;
     let hint = "`paxosctl chat --cluster NAME`";
-    let cluster = clusters.pick(args.cluster.as_deref(), hint)?;
+    let cluster = clusters.open(args.cluster.as_deref(), hint)?;
     let cluster = cluster
         .map(|cluster| {
             cluster.chat("is not the Paxos chat; `paxosctl exec s1 -- COMMAND` runs that system's own client")
         })
         .transpose()?;
-    if let Some(cluster) = &cluster {
-        clusters.require_visible(cluster)?;
-    }
     let Some(cluster) = cluster.filter(RunningCluster::is_up) else {
         return Err(Failure::Cluster(match args.cluster {
             None => {

@@ -3,19 +3,20 @@
 use std::thread;
 use std::time::Duration;
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
 use crate::program::clock::monotonic;
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::note;
 use crate::program::process::tear_down;
-use crate::program::state::{
-    AnyCluster, Clusters, RunningCluster, SupervisedCluster, kill_healers,
-};
+use crate::program::state::{AnyCluster, Clusters};
 use crate::program::supervisor::{Connection, Request};
 
 /// Time allowed for the kernel to terminate killed processes.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Stops the named cluster, or every running cluster if `all` is set. Succeeds if nothing is running.
 pub fn down(clusters: &Clusters, name: Option<&str>, all: bool) -> Result<Exit, Failure> {
@@ -43,88 +44,76 @@ pub fn down(clusters: &Clusters, name: Option<&str>, all: bool) -> Result<Exit, 
 fn stop_cluster(clusters: &Clusters, name: &str) -> Result<(), Failure> {
     let _lock = clusters.lock_waiting(name)?;
     // Look again: another command may have stopped the cluster before we took the lock.
-    match clusters.any(name)? {
-        None => {
-            note(&format!("nothing is running under the name `{name}`"));
-            Ok(())
-        }
-        Some(AnyCluster::Chat(cluster)) => stop_chat(clusters, &cluster),
-        Some(AnyCluster::Kept(cluster)) => {
-            let was_up = stop_supervised(clusters, &cluster)?;
-            note(&match was_up {
-                true => format!(
-                    "the cluster `{name}` is down; its data is kept in {}",
-                    cluster.nodes.display()
-                ),
-                false => format!(
-                    "the supervisor of the cluster `{name}` had been killed, which stopped all its nodes; the \
-                     cluster is now marked as down"
-                ),
-            });
-            Ok(())
-        }
-    }
-}
-
-fn stop_chat(clusters: &Clusters, cluster: &RunningCluster) -> Result<(), Failure> {
-    let name = &cluster.name;
-    clusters.require_visible(cluster)?;
-    let mut processes = cluster.processes();
-    let count = processes.len();
-    tear_down(&mut processes).map_err(|leftovers| {
-        let left = Failure::from(leftovers);
-        Failure::Cluster(format!(
-            "the cluster `{name}` did not stop completely:\n{left}"
-        ))
-    })?;
-    clusters.remove(name)?;
-    if count == 0 {
-        note(&format!(
-            "the processes of the cluster `{name}` had already exited; it is now marked as down"
-        ));
+    let Some(cluster) = clusters.any(name)? else {
+        note(&format!("nothing is running under the name `{name}`"));
+        return Ok(());
+    };
+    let data = match &cluster {
+        AnyCluster::Chat(chat) => chat.nodes_dir(),
+        AnyCluster::Kept(external) => external.nodes.clone(),
+    };
+    clusters.require_visible(&cluster)?;
+    let was_up = cluster.is_up();
+    stop(clusters, &cluster)?;
+    note(&if was_up {
+        let data = data.display();
+        format!("the cluster `{name}` is down; its data is kept in {data}")
     } else {
-        note(&format!(
-            "the cluster `{name}` is down ({count} processes stopped); its data is kept in {}",
-            cluster.nodes_dir().display()
-        ));
-    }
+        format!(
+            "the processes of the cluster `{name}` had already exited; it is now marked as down"
+        )
+    });
     Ok(())
 }
 
-/// Stops a supervised cluster and waits until its processes are gone. Returns whether it was running.
+/// Stops a cluster of this or an earlier release, or what is left of it, and waits until its processes are gone. The
+/// caller holds the cluster's lock.
 ///
 /// # Errors
 /// A process is still running.
-pub(super) fn stop_supervised(
-    clusters: &Clusters,
-    cluster: &SupervisedCluster,
-) -> Result<bool, Failure> {
-    clusters.require_supervised_visible(cluster)?;
-    let was_up = cluster.is_up();
-    if was_up {
-        let interrupt = Interrupt::default();
-        let ended = Connection::open(clusters, cluster, &interrupt).and_then(|mut supervisor| {
-            let healers = supervisor.status()?.in_force.healers;
-            supervisor.request(&Request::End)?;
-            Ok(healers)
-        });
-        match ended {
-            Ok(healers) => kill_healers(healers)?,
-            // Killing the supervisor also terminates the whole cluster.
-            Err(_) => cluster.kill()?,
+pub(super) fn stop(clusters: &Clusters, cluster: &AnyCluster) -> Result<(), Failure> {
+    let name = cluster.name();
+    let failed = |reason: String| {
+        Failure::Cluster(format!(
+            "the cluster `{name}` did not stop completely:\n{reason}"
+        ))
+    };
+    let supervisor = cluster.supervisor();
+    // The chat of an earlier release has no supervisor to ask. Its foreground `up` exits with the nodes.
+    let serves = cluster.is_current() || matches!(cluster, AnyCluster::Kept(_));
+    if let Some(supervisor) = supervisor.filter(|_| serves) {
+        let stopped = Connection::open(clusters, cluster, &Interrupt::default())
+            .and_then(|mut connection| connection.request(&Request::Stop));
+        // A supervisor that closed the connection is stopping for another reason.
+        if stopped.is_err() && clusters.any(name)?.is_some() && supervisor.is_alive() {
+            // The nodes die with it. If the signal fails, the wait below says so.
+            let _ = kill(Pid::from_raw(supervisor.pid as i32), Signal::SIGKILL);
         }
     }
+    let mut exiting = match cluster {
+        AnyCluster::Chat(chat) => {
+            for mut healer in clusters.healers(chat)? {
+                healer.kill()?;
+            }
+            let stopped = tear_down(&mut chat.processes());
+            stopped.map_err(|leftovers| failed(Failure::from(leftovers).to_string()))?;
+            Vec::from_iter(supervisor)
+        }
+        AnyCluster::Kept(external) => external.processes(),
+    };
     let deadline = monotonic() + EXIT_TIMEOUT;
-    while !cluster.is_gone() {
+    loop {
+        exiting.retain(|process| process.is_alive());
+        if exiting.is_empty() {
+            return clusters.remove(name);
+        }
         if monotonic() >= deadline {
-            return Err(Failure::Cluster(format!(
-                "the cluster `{}` did not stop completely: some processes survived SIGKILL; inspect them with `ps {}`",
-                cluster.name,
-                cluster.live_pids().join(" ")
+            let pids = Vec::from_iter(exiting.iter().map(|process| process.pid.to_string()));
+            let pids = pids.join(" ");
+            return Err(failed(format!(
+                "some processes are still running; inspect them with `ps {pids}`"
             )));
         }
         thread::sleep(POLL_INTERVAL);
     }
-    clusters.remove_supervised(&cluster.name)?;
-    Ok(was_up)
 }

@@ -17,8 +17,8 @@ use crate::program::supervisor::{Connection, Request, Response};
 pub fn exec(clusters: &Clusters, args: ExecArgs) -> Result<Exit, Failure> {
     let name = args.cluster.as_deref();
     let hint = "`paxosctl exec --cluster NAME`";
-    let cluster = match clusters.pick(name, hint)? {
-        Some(AnyCluster::Kept(cluster)) => cluster,
+    let cluster = match clusters.open(name, hint)? {
+        Some(cluster @ AnyCluster::Kept(_)) => cluster,
         Some(AnyCluster::Chat(cluster)) => {
             return Err(Failure::Usage(format!(
                 "the nodes of the Paxos chat `{}` are ordinary local processes, so run the command directly",
@@ -32,10 +32,10 @@ pub fn exec(clusters: &Clusters, args: ExecArgs) -> Result<Exit, Failure> {
         }
     };
     let mut supervisor = Connection::open(clusters, &cluster, &Interrupt::default())?;
-    let services = ServiceNames::load(clusters, &cluster.name).unwrap_or_default();
+    let services = ServiceNames::load(clusters, cluster.name()).unwrap_or_default();
     // A service with replicas means the first of them, as in `docker compose exec`.
     let node = services.nodes(&args.node).swap_remove(0);
-    let Response::Way(entry) = supervisor.request(&Request::Enter { node })? else {
+    let Response::Entry(entry) = supervisor.request(&Request::Enter { node })? else {
         return Err(supervisor.unexpected_response());
     };
     drop(supervisor);

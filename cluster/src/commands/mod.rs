@@ -100,12 +100,10 @@ pub fn execute(args: Cli) -> Result<Exit, Failure> {
             cluster_flag,
         } => down::down(&clusters, cluster.or(cluster_flag).as_deref(), all),
         CliCommand::Fault(args) => inject::inject_fault(&InjectRequest::new(args, clusters)),
-        CliCommand::Resume { targets, on } => {
-            inject::resume(&clusters, on.cluster.as_deref(), &targets.join(","))
+        CliCommand::Resume { targets, options } => {
+            inject::resume(&clusters, &targets.join(","), &options)
         }
-        CliCommand::Heal { targets, on } => {
-            inject::heal(&clusters, on.cluster.as_deref(), &targets.join(","))
-        }
+        CliCommand::Heal(args) => inject::heal(&clusters, &args),
         CliCommand::Members(args) => inject::members(&clusters, args),
         CliCommand::Ps(args) => ps::ps(&clusters, &args),
         CliCommand::Watch(mut args) => {

@@ -15,7 +15,7 @@ use paxosctl_tables::ServerId;
 use crate::program::cli::{CompanionArgs, NodeArgs, NodeCommand, OnDamageArg};
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::note;
-use crate::program::process::{close_inherited, die_with_parent, lock_dir, tie_before_exec};
+use crate::program::process::{close_inherited, die_with_parent, lock_dir};
 use crate::program::state::{SecretError, read_secret};
 
 /// Environment variable that names a bug to plant, in builds that include planted bugs.
@@ -48,12 +48,7 @@ pub struct Companion {
 impl Companion {
     /// Replaces this process with the program; returns only on failure. `ETCD_*` variables are removed, since they
     /// would mix with its arguments.
-    fn exec(self, parent: Option<u32>) -> Failure {
-        if let Some(parent) = parent
-            && let Err(error) = tie_before_exec(parent)
-        {
-            return Failure::Cluster(error.to_string());
-        }
+    fn exec(self) -> Failure {
         let mut command = std::process::Command::new(&self.program);
         command.args(self.arguments);
         for (name, _) in std::env::vars_os() {
@@ -192,18 +187,15 @@ pub fn node(request: NodeRequest) -> Result<Exit, Failure> {
         .map_err(|error| Failure::file("make", &request.dir, error))?;
     // Ignore errors: on a file system without locks, PIDs have to suffice.
     let _in_use = lock_dir(&request.dir);
-    let tie_to_parent = || match request.parent {
-        Some(parent) => die_with_parent(parent, &request.dir)
-            .map_err(|error| Failure::Cluster(error.to_string())),
-        None => Ok(()),
-    };
+    if let Some(parent) = request.parent {
+        die_with_parent(parent).map_err(|error| Failure::Cluster(error.to_string()))?;
+    }
     match request.kind {
-        NodeKind::Server(config) => tie_to_parent().map(|()| io::run_server(config)),
-        NodeKind::Balancer(config) => tie_to_parent().map(|()| io::run_balancer(config)),
-        NodeKind::Client(config) => tie_to_parent().map(|()| io::run_client(config)),
-        // A companion is tied to its parent in a way that survives `exec`.
-        NodeKind::Companion(companion) => return Err(companion.exec(request.parent)),
-    }?
+        NodeKind::Server(config) => io::run_server(config),
+        NodeKind::Balancer(config) => io::run_balancer(config),
+        NodeKind::Client(config) => io::run_client(config),
+        NodeKind::Companion(companion) => return Err(companion.exec()),
+    }
     .map_err(|error| Failure::Cluster(error.to_string()))?;
     Ok(Exit::Success)
 }

@@ -10,8 +10,10 @@ use paxosctl_text::sanitize;
 
 use crate::program::cli::PsArgs;
 use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
 use crate::program::output::{columns, note, print};
-use crate::program::state::{ActiveFaults, AnyCluster, Clusters};
+use crate::program::state::{AnyCluster, Clusters};
+use crate::program::supervisor::{Connection, FaultCategory, ManualFault, killed_message};
 use json::{ClusterJson, NodeJson};
 
 /// A cluster's state, formatted for display.
@@ -21,7 +23,7 @@ struct StatusReport {
     /// A row for each node.
     table: String,
     nodes: Vec<NodeJson>,
-    in_force: ActiveFaults,
+    faults: Vec<ManualFault>,
     /// Column header for the hit counts of link faults.
     hits_header: &'static str,
     hits: BTreeMap<String, u64>,
@@ -31,24 +33,36 @@ struct StatusReport {
 
 pub fn ps(clusters: &Clusters, args: &PsArgs) -> Result<Exit, Failure> {
     let name = args.cluster.as_deref().or(args.cluster_flag.as_deref());
+    show(clusters, name, args.json)
+}
+
+pub(super) fn show(clusters: &Clusters, name: Option<&str>, json: bool) -> Result<Exit, Failure> {
     let nothing_running = || {
-        if args.json {
+        if json {
             print(&ClusterJson::default().render())?;
         }
         Ok(Exit::Success)
     };
-    let Some(cluster) = clusters.pick(name, "`paxosctl ps NAME`")? else {
+    let Some(cluster) = clusters.open(name, "`paxosctl ps NAME`")? else {
         note(&clusters.nothing_up(name)?);
         return nothing_running();
     };
-    let (plan, report) = match &cluster {
-        AnyCluster::Chat(cluster) => (&cluster.plan, chat::status_report(clusters, cluster)?),
-        AnyCluster::Kept(cluster) => match external::status_report(clusters, cluster)? {
-            Some(report) => (&cluster.plan, report),
-            None => return nothing_running(),
-        },
+    let supervisor = Connection::open(clusters, &cluster, &Interrupt::default());
+    let status = match supervisor.and_then(|mut supervisor| supervisor.status()) {
+        Err(_) if !cluster.is_up() => {
+            note(&killed_message(cluster.name()));
+            return nothing_running();
+        }
+        status => status?,
     };
-    if args.json {
+    let (plan, report) = match &cluster {
+        AnyCluster::Chat(cluster) => (&cluster.plan, chat::status_report(cluster, status)?),
+        AnyCluster::Kept(cluster) => (
+            &cluster.plan,
+            external::status_report(clusters, cluster, status),
+        ),
+    };
+    if json {
         let plan = plan.display().to_string();
         print(&ClusterJson::new(cluster.name(), plan, report).render())?;
         return Ok(Exit::Success);
@@ -63,13 +77,14 @@ pub fn ps(clusters: &Clusters, args: &PsArgs) -> Result<Exit, Failure> {
         sanitize(&plan.display().to_string()),
         report.table
     ))?;
-    let in_force = &report.in_force;
-    if !in_force.links.is_empty() {
-        let table = link_fault_table(in_force, report.hits_header, &report.hits);
+    let (network, others): (Vec<&ManualFault>, Vec<&ManualFault>) =
+        (report.faults.iter()).partition(|fault| fault.category == FaultCategory::Network);
+    if !network.is_empty() {
+        let table = link_fault_table(&network, report.hits_header, &report.hits);
         print(&format!("\n{table}"))?;
     }
-    if !in_force.disks.is_empty() {
-        print(&format!("\n{}", host_fault_table(in_force)))?;
+    if !others.is_empty() {
+        print(&format!("\n{}", node_fault_table(&others)))?;
     }
     report.notes.iter().for_each(|text| note(text));
     Ok(Exit::Success)
@@ -77,24 +92,25 @@ pub fn ps(clusters: &Clusters, args: &PsArgs) -> Result<Exit, Failure> {
 
 /// Table of the active link faults and their hit counts.
 fn link_fault_table(
-    in_force: &ActiveFaults,
+    faults: &[&ManualFault],
     hits_header: &str,
     hits: &BTreeMap<String, u64>,
 ) -> String {
     columns(
         &["NETWORK FAULT", "DESCRIPTION", hits_header],
-        in_force.links.iter().map(|links| {
-            let hits = hits.get(&links.fault).copied().unwrap_or_default();
-            vec![links.fault.clone(), links.words.clone(), hits.to_string()]
+        faults.iter().map(|fault| {
+            let id = fault.id.to_string();
+            let hits = hits.get(&id).copied().unwrap_or_default();
+            vec![id, fault.description.clone(), hits.to_string()]
         }),
     )
 }
 
-/// Table of the active disk, clock and address faults.
-fn host_fault_table(in_force: &ActiveFaults) -> String {
-    let disks = in_force.disks.iter();
-    columns(
-        &["SERVER FAULT", "DESCRIPTION"],
-        disks.map(|disks| vec![disks.fault.clone(), disks.words.clone()]),
-    )
+/// Table of the active faults on processes, disks, clocks and addresses.
+fn node_fault_table(faults: &[&ManualFault]) -> String {
+    let rows = faults.iter().map(|fault| {
+        let nodes = fault.nodes().join(", ");
+        vec![fault.id.to_string(), fault.description.clone(), nodes]
+    });
+    columns(&["SERVER FAULT", "DESCRIPTION", "NODES"], rows)
 }

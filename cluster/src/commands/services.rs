@@ -20,9 +20,7 @@ impl ServiceNames {
     /// # Errors
     /// The record cannot be read.
     pub fn load(clusters: &Clusters, cluster: &str) -> Result<ServiceNames, Failure> {
-        let record = clusters.fault_records(cluster)?;
-        let header = record.as_ref().map(|(header, _)| header);
-        let names = header.map(|header| {
+        let names = clusters.fault_header(cluster)?.map(|header| {
             let system = header.system();
             ServiceNames(system.description().cloned(), system.layout(header.servers))
         });

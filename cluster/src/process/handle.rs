@@ -117,22 +117,15 @@ impl Process {
         })
     }
 
-    /// Adopts a process that another command started, if it is still alive.
-    pub fn adopt(name: &str, identity: Identity) -> Option<Process> {
-        identity
-            .is_alive()
-            .then(|| Process::from_identity(name, identity))
-    }
-
-    /// A process that another command started, alive or not.
-    pub fn from_identity(name: &str, identity: Identity) -> Process {
-        Process {
+    /// A process that another command started, if it is still alive, so that `down` can stop it.
+    pub fn find(name: &str, identity: Identity) -> Option<Process> {
+        identity.is_alive().then(|| Process {
             name: name.to_owned(),
             identity,
             parent: Parent::Another,
             input: None,
             ended: None,
-        }
+        })
     }
 
     pub fn name(&self) -> &str {
@@ -141,11 +134,6 @@ impl Process {
 
     pub fn identity(&self) -> Identity {
         self.identity
-    }
-
-    /// Whether this command started the process.
-    pub fn is_child(&self) -> bool {
-        !matches!(self.parent, Parent::Another)
     }
 
     pub fn pid(&self) -> u32 {
@@ -202,7 +190,7 @@ impl Process {
     /// The system call failed.
     pub fn signal(&mut self, signal: Signal) -> Result<(), RuntimeError> {
         // An exited child keeps its PID until `ended` reaps it, so the PID cannot be reused in between.
-        if self.ended().is_some() || (!self.is_child() && !self.identity.is_alive()) {
+        if self.ended().is_some() {
             return Ok(());
         }
         if let Parent::Host { host, .. } = &self.parent {

@@ -23,7 +23,7 @@ pub use dir_lock::{is_in_use, lock_dir};
 pub use handle::{Process, ProcessState, SIGNAL_TIMEOUT};
 pub use hosts::{NodeHosts, is_packet_rule, nth_address};
 pub use memory::{MemoryUsage, boot_id};
-pub use parent_death::{RELEASED_FILE, die_with_parent, tie_before_exec};
+pub use parent_death::die_with_parent;
 pub use paxosctl_hosts::process::{Identity, ProcStat, close_inherited, open_files};
 pub use tail::{FileWatcher, Tail, last_lines, lines_from};
 pub use teardown::{Leftover, tear_down};
@@ -69,8 +69,8 @@ pub struct NodeSpec {
 pub const DIE_WITH_PARENT: &str = "--die-with-parent";
 
 impl NodeSpec {
-    /// The node's arguments without [`DIE_WITH_PARENT`].
-    pub fn detached_arguments(&self) -> Vec<OsString> {
+    /// The node's arguments without [`DIE_WITH_PARENT`], for a node that dies with its host.
+    fn detached_arguments(&self) -> Vec<OsString> {
         let mut arguments = Vec::new();
         let mut all = self.arguments.iter();
         while let Some(argument) = all.next() {
@@ -160,9 +160,6 @@ impl Runtime {
     /// Starts a node in its own process group, with its events and stderr appended to files in its directory. It shares
     /// our working directory.
     ///
-    /// If the node dies with its parent, the calling thread must outlive it: `PR_SET_PDEATHSIG` fires when that
-    /// *thread* exits.
-    ///
     /// # Errors
     /// The directory, a file or the process could not be created.
     pub fn start(&self, spec: &NodeSpec) -> Result<Process, RuntimeError> {
@@ -182,7 +179,8 @@ impl Runtime {
             let started = hosts.start(spec, program.to_owned(), events.into(), stderr.into())?;
             return Process::in_host(&spec.name, started);
         }
-        let child = Command::new(program)
+        let mut command = Command::new(program);
+        command
             .arg0("paxosctl")
             .args(&spec.arguments)
             .process_group(0)
@@ -192,12 +190,11 @@ impl Runtime {
                 Stdio::null()
             })
             .stdout(events)
-            .stderr(stderr)
-            .spawn()
-            .map_err(|source| RuntimeError::Start {
-                node: spec.name.clone(),
-                source,
-            })?;
+            .stderr(stderr);
+        let child = parent_death::spawn(command).map_err(|source| RuntimeError::Start {
+            node: spec.name.clone(),
+            source,
+        })?;
         Process::from_child(&spec.name, child)
     }
 }
@@ -213,12 +210,6 @@ impl Program {
             Program::Own(_) => Path::new(RUNNING),
         }
     }
-}
-
-/// Whether a process runs the same program file as this one.
-pub fn runs_this_program(pid: u32) -> bool {
-    let running = PathBuf::from(format!("/proc/{pid}/exe"));
-    same_file(&running, Path::new("/proc/self/exe"))
 }
 
 fn same_file(one: &Path, other: &Path) -> bool {

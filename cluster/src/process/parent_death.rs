@@ -1,20 +1,16 @@
 //! Ties nodes to the paxosctl that started them with `PR_SET_PDEATHSIG`.
 //!
-//! Nodes of a foreground run ask the kernel to kill them with their parent. So nothing outlives a killed run, not even
-//! a paused node.
+//! Nodes ask the kernel to kill them with their parent. So nothing outlives a killed run or supervisor, not even a paused
+//! node.
 
-use std::io::Write;
-use std::path::Path;
-use std::sync::mpsc;
-use std::{fs, io, process, thread};
+use std::process::{Child, Command};
+use std::sync::OnceLock;
+use std::sync::mpsc::{Sender, channel};
+use std::{io, thread};
 
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 use nix::unistd::{Pid, getppid};
-use tokio::signal::unix::{SignalKind, signal};
-
-/// File with the node's PID, written to its directory once it is released.
-pub const RELEASED_FILE: &str = "released";
 
 /// Reason that a node cannot be tied to its parent.
 #[derive(Debug, thiserror::Error)]
@@ -26,22 +22,15 @@ pub enum TieError {
 }
 
 /// Ties this process to `parent`, which must be its parent: the kernel kills it, stopped or not, when the parent exits.
-/// SIGUSR2 releases it, which it confirms in [`RELEASED_FILE`] in `dir`.
+/// The tie is a setting of the calling thread, which must be the main thread. It survives `exec`.
 ///
 /// # Errors
 /// The parent is already gone, or a system call failed.
-pub fn die_with_parent(parent: u32, dir: &Path) -> Result<(), TieError> {
-    let refused = |source: io::Error| TieError::Refused { parent, source };
-    let released = dir.join(RELEASED_FILE);
-    // The death signal is a per-thread setting, so one dedicated thread sets and later clears it.
-    let (ready, tied) = mpsc::channel();
-    thread::Builder::new()
-        .name("parent".into())
-        .spawn(move || hold_tie(&ready, &released))
-        .map_err(refused)?;
-    tied.recv()
-        .unwrap_or_else(|_| Err(io::Error::other("the thread exited")))
-        .map_err(refused)?;
+pub fn die_with_parent(parent: u32) -> Result<(), TieError> {
+    set_pdeathsig(Signal::SIGKILL).map_err(|error| TieError::Refused {
+        parent,
+        source: error.into(),
+    })?;
     // A parent that exited before the tie was made sends no signal.
     if getppid() == Pid::from_raw(parent as i32) {
         Ok(())
@@ -50,47 +39,24 @@ pub fn die_with_parent(parent: u32, dir: &Path) -> Result<(), TieError> {
     }
 }
 
-/// Like [`die_with_parent`], for a process that is about to `exec` and cannot be released. The tie is set on the
-/// calling thread, which becomes the new program's main thread.
-///
-/// # Errors
-/// The parent is already gone, or a system call failed.
-pub fn tie_before_exec(parent: u32) -> Result<(), TieError> {
-    set_pdeathsig(Signal::SIGKILL).map_err(|error| TieError::Refused {
-        parent,
-        source: error.into(),
-    })?;
-    match getppid() == Pid::from_raw(parent as i32) {
-        true => Ok(()),
-        false => Err(TieError::Gone { parent }),
-    }
-}
-
-fn hold_tie(ready: &mpsc::Sender<io::Result<()>>, released: &Path) {
-    let tie = || -> io::Result<_> {
-        set_pdeathsig(Signal::SIGKILL)?;
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_io()
-            .build()?;
-        let signals = {
-            let _inside = runtime.enter();
-            signal(SignalKind::user_defined2())?
+/// Spawns a node from a thread that never exits. The kernel sends the signal when the spawning *thread* exits, and a
+/// kept cluster outlives the thread of its run.
+pub(super) fn spawn(command: Command) -> io::Result<Child> {
+    type Request = (Command, Sender<io::Result<Child>>);
+    static SPAWNER: OnceLock<Sender<Request>> = OnceLock::new();
+    let spawner = SPAWNER.get_or_init(|| {
+        let (spawner, requests) = channel::<Request>();
+        let serve = move || {
+            for (mut command, result) in requests {
+                let _ = result.send(command.spawn());
+            }
         };
-        Ok((runtime, signals))
-    };
-    let (runtime, mut signals) = match tie() {
-        Ok(tied) => tied,
-        Err(error) => {
-            let _ = ready.send(Err(error));
-            return;
-        }
-    };
-    let _ = ready.send(Ok(()));
-    runtime.block_on(signals.recv());
-    if set_pdeathsig(None).is_ok() {
-        // If the file is missing, the parent assumes that the node is still tied to it.
-        if let Err(error) = fs::write(released, process::id().to_string()) {
-            let _ = writeln!(io::stderr(), "cannot write {}: {error}", released.display());
-        }
-    }
+        // Without the thread, every request fails.
+        let _ = thread::Builder::new().name("spawner".into()).spawn(serve);
+        spawner
+    });
+    let (result, spawned) = channel();
+    let _ = spawner.send((command, result));
+    let no_thread = |_| io::Error::other("cannot start a thread");
+    spawned.recv().map_err(no_thread)?
 }

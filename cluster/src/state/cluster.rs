@@ -1,11 +1,9 @@
 //! State of running clusters: `.paxosctl/clusters/NAME/`.
 //!
-//! `state.json` exists while the cluster is up. It is written once every process is running, and removed once all have
-//! exited. Its process entries are verified against `/proc` on every use, because a machine that loses power removes no
-//! files.
+//! `state.json` exists while a chat is up, and only its supervisor writes it. Its process entries are verified against
+//! `/proc` on every use, because a machine that loses power removes no files.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::net::SocketAddr;
@@ -21,8 +19,9 @@ use paxosctl_node::wire::ClusterKey;
 use paxosctl_tables::ServerId;
 use serde::{Deserialize, Serialize};
 
+use super::external::{SOCKET_FILE, SUPERVISED_FILE};
 use super::pid_space::PidSpace;
-use super::secret::{SECRET_FLAG, SecretError, read_secret};
+use super::secret::{SECRET_FILE, SecretError, read_secret};
 use crate::program::clock::monotonic;
 use crate::program::exit::Failure;
 use crate::program::output::note;
@@ -34,9 +33,14 @@ const FORMATION_FILE: &str = "cluster.json";
 const LOCK_FILE: &str = "lock";
 /// Holds the directories of removed servers.
 const REMOVED_DIR: &str = "removed";
+/// Lists the processes with which releases before control version 2 ended timed faults.
+const HEALERS_FILE: &str = "by_hand.json";
+/// Format version of the files that outlive `down`.
 pub(super) const VERSION: u32 = 1;
+/// Format version of a running cluster's state, which is also that of its supervisor's requests.
+pub(super) const CONTROL_VERSION: u32 = 2;
 
-/// Time to wait for another command's lock; enough for a restart and for loading fault rules.
+/// Time to wait for another command's lock; enough for a start or a stop.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
 /// After this long, tell the user what the command is waiting for.
 const LOCK_NOTICE_DELAY: Duration = Duration::from_secs(1);
@@ -45,7 +49,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A chat cluster that is running, or was when its state was written.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RunningCluster {
-    version: u32,
+    pub(super) version: u32,
     pub name: String,
     /// The plan that it was started from.
     pub plan: PathBuf,
@@ -54,11 +58,8 @@ pub struct RunningCluster {
     #[serde(flatten)]
     pub(super) pids: PidSpace,
     pub balancer: SocketAddr,
-    /// The foreground `up` process; `None` if the cluster is detached.
+    /// The supervisor. `None` for a detached cluster of control version 1.
     keeper: Option<Identity>,
-    /// Initial number of servers. If absent, the current number.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub formed_with: Option<u16>,
     pub nodes: Vec<RunningNode>,
 }
 
@@ -67,8 +68,6 @@ pub struct RunningNode {
     pub name: String,
     pub address: Option<SocketAddr>,
     pub dir: PathBuf,
-    /// Arguments for restarting the node, without the program and without any tie to a parent.
-    pub arguments: Vec<OsString>,
     #[serde(flatten)]
     pub identity: Identity,
 }
@@ -91,44 +90,39 @@ pub struct Clusters {
     dir: PathBuf,
 }
 
-/// A cluster's exclusive lock, held while a command changes the cluster.
+/// A cluster's exclusive lock, held while a command starts or stops the cluster.
 #[derive(Debug)]
 pub struct Lock(#[allow(dead_code, reason = "held, never read")] Flock<fs::File>);
 
 impl RunningCluster {
-    pub fn new(
+    /// The state of a cluster supervised by this process.
+    pub fn here(
         name: &str,
         plan: &Path,
         cluster: u64,
         balancer: SocketAddr,
-        supervisor: Option<Identity>,
         nodes: Vec<RunningNode>,
     ) -> RunningCluster {
         RunningCluster {
-            version: VERSION,
+            version: CONTROL_VERSION,
             name: name.to_owned(),
             plan: plan.to_owned(),
             cluster: format!("{cluster:016x}"),
             pids: PidSpace::here(),
             balancer,
-            keeper: supervisor,
-            formed_with: None,
+            keeper: Identity::from_pid(std::process::id()),
             nodes,
         }
     }
 
-    /// The credentials that the nodes accept. Nodes started by an older version have no secret.
+    /// The credentials that the nodes accept.
     ///
     /// # Errors
     /// The secret cannot be read.
     pub fn key(&self) -> Result<ClusterKey, SecretError> {
-        let arguments = self.nodes.first().map(|node| &node.arguments[..]);
-        let mut pairs = arguments.unwrap_or_default().windows(2);
-        let file = pairs.find(|pair| pair[0] == SECRET_FLAG);
-        let secret = file.map(|pair| read_secret(Path::new(&pair[1])));
         Ok(ClusterKey {
             id: u64::from_str_radix(&self.cluster, 16).unwrap_or_default(),
-            secret: secret.transpose()?,
+            secret: Some(read_secret(&self.nodes_dir().join(SECRET_FILE))?),
         })
     }
 
@@ -137,12 +131,6 @@ impl RunningCluster {
         let servers = self.nodes.iter();
         let servers = servers.filter_map(|node| Some((node.name.parse().ok()?, node.address?)));
         servers.collect()
-    }
-
-    /// Initial number of servers.
-    pub fn formed_with(&self) -> u16 {
-        let count = self.server_addresses().len();
-        self.formed_with.unwrap_or(count as u16)
     }
 
     /// Parent of the nodes' directories: the cluster's state directory, or that of the run that kept it.
@@ -182,10 +170,9 @@ impl RunningCluster {
         removed
     }
 
-    /// The foreground `up` process, if it is still alive.
+    /// The supervisor, if it is still alive.
     pub fn supervisor(&self) -> Option<Identity> {
-        self.keeper
-            .filter(|supervisor| !self.has_stale_pids() && supervisor.is_alive())
+        (self.keeper).filter(|supervisor| !self.has_stale_pids() && is_running(*supervisor))
     }
 
     /// The cluster's processes that are still running. An unrelated process with a reused PID is excluded, and one that
@@ -197,7 +184,7 @@ impl RunningCluster {
         self.nodes
             .iter()
             .inspect(|node| await_exit_in_progress(node.identity))
-            .filter_map(|node| Process::adopt(&node.name, node.identity))
+            .filter_map(|node| Process::find(&node.name, node.identity))
             .collect()
     }
 
@@ -206,13 +193,19 @@ impl RunningCluster {
         !self.pids.shares_pids_with(&PidSpace::here())
     }
 
+    /// Whether the cluster runs. Only the nodes of control version 1 outlive the process that started them.
     pub fn is_up(&self) -> bool {
-        !self.processes().is_empty()
+        self.supervisor().is_some()
+            || self.version < CONTROL_VERSION && !self.processes().is_empty()
     }
 }
 
+pub(super) fn is_running(process: Identity) -> bool {
+    process.is_alive() && has_memory(process)
+}
+
 /// Whether a process still has its address space. A killed process loses that, and then its files, before it disappears.
-pub(super) fn has_memory(process: Identity) -> bool {
+fn has_memory(process: Identity) -> bool {
     fs::read(format!("/proc/{}/cmdline", process.pid)).is_ok_and(|line| !line.is_empty())
 }
 
@@ -229,17 +222,12 @@ fn await_exit_in_progress(process: Identity) {
 
 impl RunningNode {
     /// The saved state of a node, by which later commands find it.
-    pub fn from_process(
-        spec: &NodeSpec,
-        address: Option<SocketAddr>,
-        process: &Process,
-    ) -> RunningNode {
+    pub fn from_process(spec: &NodeSpec, address: SocketAddr, process: &Process) -> RunningNode {
         RunningNode {
             name: spec.name.clone(),
-            address,
+            address: Some(address),
             // The path must not depend on the working directory of the command that wrote it.
             dir: std::path::absolute(&spec.dir).unwrap_or_else(|_| spec.dir.clone()),
-            arguments: spec.detached_arguments(),
             identity: process.identity(),
         }
     }
@@ -341,11 +329,31 @@ impl Clusters {
         write_json(&self.cluster_dir(&cluster.name).join(STATE_FILE), cluster)
     }
 
+    /// Removes the state file of a stopped cluster, whichever system it ran, and its supervisor's socket.
+    ///
     /// # Errors
-    /// The state file is there and cannot be removed.
+    /// A file is there and cannot be removed.
     pub fn remove(&self, name: &str) -> Result<(), Failure> {
-        remove(&self.cluster_dir(name).join(STATE_FILE))?;
-        self.clear_active_faults(name)
+        let files = [SOCKET_FILE, HEALERS_FILE, STATE_FILE, SUPERVISED_FILE];
+        (files.iter()).try_for_each(|file| remove(&self.cluster_dir(name).join(file)))
+    }
+
+    /// The processes of a chat of control version 1 that wait to heal a timed fault.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn healers(&self, cluster: &RunningCluster) -> Result<Vec<Process>, Failure> {
+        #[derive(Deserialize)]
+        struct Healers {
+            #[serde(default)]
+            healers: Vec<Identity>,
+        }
+        let file: Option<Healers> = read_json(&self.cluster_dir(&cluster.name).join(HEALERS_FILE))?;
+        let healers = file.filter(|_| !cluster.has_stale_pids()).into_iter();
+        let healers = healers.flat_map(|file| file.healers);
+        Ok(healers
+            .filter_map(|healer| Process::find("healer", healer))
+            .collect())
     }
 
     /// The cluster that the disks under this name belong to; `None` if there are none.
@@ -362,29 +370,22 @@ impl Clusters {
         write_json(&self.cluster_dir(name).join(FORMATION_FILE), formation)
     }
 
-    /// Records that a server joined or left. Does nothing for a cluster kept by a run, whose disks are not reused.
+    /// Records the cluster's servers for the next `up`. Does nothing for a cluster kept by a run, whose disks are not
+    /// reused.
     ///
     /// # Errors
     /// The file cannot be read or written.
-    pub fn record_member(
-        &self,
-        name: &str,
-        server: ServerId,
-        is_member: bool,
-    ) -> Result<(), Failure> {
-        let Some(mut formation) = self.formation(name)? else {
-            return Ok(());
-        };
-        let mut members = formation.members();
-        let changed = match is_member {
-            true => members.insert(server),
-            false => members.remove(&server),
-        };
-        if !changed {
-            return Ok(());
+    pub fn record_members(&self, cluster: &RunningCluster) -> Result<(), Failure> {
+        let members = cluster.server_addresses().into_keys().collect();
+        match self.formation(&cluster.name)? {
+            Some(mut formation)
+                if formation.cluster == cluster.cluster && formation.members() != members =>
+            {
+                formation.members = Some(members);
+                self.write_formation(&cluster.name, &formation)
+            }
+            _ => Ok(()),
         }
-        formation.members = Some(members);
-        self.write_formation(name, &formation)
     }
 
     /// The names of all clusters that have a directory.
@@ -442,7 +443,9 @@ pub(super) fn read_json<T: for<'a> Deserialize<'a>>(path: &Path) -> Result<Optio
         }
         Err(error) => return Err(access_error("read", path, error)),
     };
-    let known = |value: &serde_json::Value| value["version"] == VERSION;
+    let known = |value: &serde_json::Value| {
+        value["version"] == VERSION || value["version"] == CONTROL_VERSION
+    };
     let value: serde_json::Value = serde_json::from_slice(text.as_bytes()).unwrap_or_default();
     if !known(&value) {
         return Err(Failure::Cluster(format!(

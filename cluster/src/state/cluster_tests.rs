@@ -6,19 +6,14 @@ fn cluster(name: &str, identity: Identity) -> RunningCluster {
     let balancer = "127.0.0.1:7000".parse().expect("address");
     let node = RunningNode {
         name: "s1".into(),
-        address: None,
+        address: "127.0.0.1:7001".parse().ok(),
         dir: "nodes/s1".into(),
-        arguments: vec!["node".into(), "server".into()],
         identity,
     };
-    RunningCluster::new(
-        name,
-        Path::new("plan.yaml"),
-        0xabc,
-        balancer,
-        None,
-        vec![node],
-    )
+    RunningCluster {
+        keeper: Some(identity),
+        ..RunningCluster::here(name, Path::new("plan.yaml"), 0xabc, balancer, vec![node])
+    }
 }
 
 fn me() -> Identity {
@@ -39,7 +34,6 @@ fn state_is_read_as_it_was_written() {
     write(&clusters, &written);
     let read = clusters.read("chat").expect("readable").expect("there");
     assert_eq!(read, written);
-    assert_eq!(read.key().expect("no secret").id, 0xabc);
     assert!(read.is_up());
     clusters.remove("chat").expect("removed");
     clusters.remove("chat").expect("removing nothing is fine");
@@ -63,13 +57,13 @@ fn membership_changes_are_recorded() {
     };
     let servers = |ids: &[u16]| ids.iter().copied().map(ServerId).collect();
     assert_eq!(read().members(), servers(&[1, 2, 3]));
-    clusters
-        .record_member("chat", ServerId(4), true)
-        .expect("noted");
-    clusters
-        .record_member("chat", ServerId(2), false)
-        .expect("noted");
-    assert_eq!(read().members(), servers(&[1, 3, 4]));
+    let mut running = cluster("chat", me());
+    running.cluster = "of a kept run".into();
+    clusters.record_members(&running).expect("ignored");
+    assert_eq!(read().members(), servers(&[1, 2, 3]));
+    let running = cluster("chat", me());
+    clusters.record_members(&running).expect("recorded");
+    assert_eq!(read().members(), servers(&[1]));
     assert_eq!(read().servers, 3);
 }
 

@@ -6,12 +6,9 @@
 
 use std::path::PathBuf;
 
-use nix::errno::Errno;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{Clusters, VERSION, has_memory, read_json, remove, write_json};
+use super::cluster::{CONTROL_VERSION, Clusters, VERSION, is_running, read_json, write_json};
 use super::pid_space::PidSpace;
 use crate::program::exit::Failure;
 use crate::program::process::Identity;
@@ -24,7 +21,7 @@ const DISKS_FILE: &str = "system.json";
 /// A cluster of an external system, and its supervisor.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SupervisedCluster {
-    version: u32,
+    pub(super) version: u32,
     pub name: String,
     /// Name of the system.
     pub system: String,
@@ -34,8 +31,6 @@ pub struct SupervisedCluster {
     pub(super) pids: PidSpace,
     /// The supervisor. The whole cluster exits with it.
     pub keeper: Identity,
-    /// Whether the supervisor is a foreground `up`.
-    pub in_foreground: bool,
     /// Parent of the nodes' directories.
     pub nodes: PathBuf,
     /// Each host's init process, which exits after all others in the host.
@@ -60,18 +55,16 @@ impl SupervisedCluster {
         system: &str,
         plan: PathBuf,
         nodes: PathBuf,
-        in_foreground: bool,
         hosts: Vec<Identity>,
     ) -> SupervisedCluster {
         let pid = std::process::id();
         SupervisedCluster {
-            version: VERSION,
+            version: CONTROL_VERSION,
             name: name.to_owned(),
             system: system.to_owned(),
             plan,
             pids: PidSpace::here(),
             keeper: Identity::from_pid(pid).expect("this process runs"),
-            in_foreground,
             nodes,
             hosts,
             is_stopped_simulation: false,
@@ -80,37 +73,15 @@ impl SupervisedCluster {
 
     /// Whether the supervisor, and therefore the cluster, is alive.
     pub fn is_up(&self) -> bool {
-        !self.has_stale_pids() && self.keeper.is_alive() && has_memory(self.keeper)
+        !self.has_stale_pids() && is_running(self.keeper)
     }
 
-    /// Whether all the cluster's processes are gone, including the supervisor.
-    pub fn is_gone(&self) -> bool {
-        self.has_stale_pids() || self.live_pids().is_empty()
-    }
-
-    /// PIDs of the supervisor and the hosts' init processes that are still alive.
-    pub fn live_pids(&self) -> Vec<String> {
-        let all = [&self.keeper].into_iter().chain(&self.hosts);
-        let alive = all.filter(|process| process.is_alive());
-        alive.map(|process| process.pid.to_string()).collect()
-    }
-
-    /// Kills the supervisor, which terminates the whole cluster.
-    ///
-    /// # Errors
-    /// The signal cannot be sent.
-    pub fn kill(&self) -> Result<(), Failure> {
-        if !self.is_up() {
-            return Ok(());
+    /// The supervisor and the hosts' init processes, unless their PIDs are meaningless here.
+    pub fn processes(&self) -> Vec<Identity> {
+        if self.has_stale_pids() {
+            return Vec::new();
         }
-        let pid = self.keeper.pid;
-        match kill(Pid::from_raw(pid as i32), Signal::SIGKILL) {
-            Ok(()) | Err(Errno::ESRCH) => Ok(()),
-            Err(errno) => Err(Failure::Cluster(format!(
-                "cannot kill the supervisor of the cluster `{}` (pid {pid}): {errno}",
-                self.name
-            ))),
-        }
+        [&[self.keeper], &self.hosts[..]].concat()
     }
 
     fn has_stale_pids(&self) -> bool {
@@ -137,7 +108,7 @@ impl Clusters {
         read_json(&self.supervised_file(name))
     }
 
-    /// The state file of a supervised cluster. The supervisor holds a lock on it.
+    /// The state file of a supervised cluster.
     pub fn supervised_file(&self, name: &str) -> PathBuf {
         self.cluster_dir(name).join(SUPERVISED_FILE)
     }
@@ -146,15 +117,6 @@ impl Clusters {
     /// The file cannot be written.
     pub fn write_supervised(&self, cluster: &SupervisedCluster) -> Result<(), Failure> {
         write_json(&self.supervised_file(&cluster.name), cluster)
-    }
-
-    /// Removes a stopped cluster's state file, and any socket that its supervisor left.
-    ///
-    /// # Errors
-    /// A file is there and cannot be removed.
-    pub fn remove_supervised(&self, name: &str) -> Result<(), Failure> {
-        remove(&self.cluster_dir(name).join(SOCKET_FILE))?;
-        remove(&self.supervised_file(name))
     }
 
     /// The system that the stored data belongs to; `None` if there is no complete data.

@@ -2,9 +2,10 @@
 
 use paxosctl_engine::name::runs_dir_name;
 
-use super::cluster::{Clusters, RunningCluster};
+use super::cluster::{CONTROL_VERSION, Clusters, RunningCluster};
 use super::external::SupervisedCluster;
 use crate::program::exit::Failure;
+use crate::program::process::Identity;
 
 /// A cluster that is running, or was when its state was written.
 #[derive(Debug, Clone, PartialEq)]
@@ -19,6 +20,30 @@ impl AnyCluster {
             AnyCluster::Chat(cluster) => &cluster.name,
             AnyCluster::Kept(cluster) => &cluster.name,
         }
+    }
+
+    /// The supervisor, if it is still alive.
+    pub fn supervisor(&self) -> Option<Identity> {
+        match self {
+            AnyCluster::Chat(cluster) => cluster.supervisor(),
+            AnyCluster::Kept(cluster) => cluster.is_up().then_some(cluster.keeper),
+        }
+    }
+
+    pub fn is_up(&self) -> bool {
+        match self {
+            AnyCluster::Chat(cluster) => cluster.is_up(),
+            AnyCluster::Kept(cluster) => cluster.is_up(),
+        }
+    }
+
+    /// Whether the cluster's processes speak this release's control protocol.
+    pub fn is_current(&self) -> bool {
+        CONTROL_VERSION
+            == match self {
+                AnyCluster::Chat(cluster) => cluster.version,
+                AnyCluster::Kept(cluster) => cluster.version,
+            }
     }
 
     /// Unwraps a chat cluster. `lacks` completes the error for other systems: `has no chat`.
@@ -89,6 +114,25 @@ impl Clusters {
             )));
         }
         Ok(all.pop())
+    }
+
+    /// Selects a cluster like [`Clusters::pick`], for a command that talks to its processes.
+    ///
+    /// # Errors
+    /// Also if the processes are not visible from here, or an earlier release runs them.
+    pub fn open(&self, name: Option<&str>, hint: &str) -> Result<Option<AnyCluster>, Failure> {
+        let Some(cluster) = self.pick(name, hint)? else {
+            return Ok(None);
+        };
+        self.require_visible(&cluster)?;
+        if !cluster.is_current() && cluster.is_up() {
+            let name = cluster.name();
+            return Err(Failure::Cluster(format!(
+                "an earlier release of paxosctl runs the cluster `{name}`; restart it with `paxosctl down {name}` \
+                 and `paxosctl up`, which keeps its data"
+            )));
+        }
+        Ok(Some(cluster))
     }
 
     /// The message for when [`Clusters::pick`] finds nothing.

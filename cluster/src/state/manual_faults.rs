@@ -1,76 +1,31 @@
-//! Persistent state of the manual faults on a running cluster.
+//! The log of the manual faults on a cluster.
 //!
-//! There are two files in the cluster's directory. `by_hand.json` exists while manual faults are active, and lists
-//! them. `faults.jsonl` logs every step since the cluster became ready, one JSON object per line; it outlives `down`,
-//! and the next `up` starts it anew.
+//! `faults.jsonl` in the cluster's directory has every step since the cluster became ready, one JSON object per line.
+//! Only the supervisor writes it. It outlives `down`, and the next `up` starts it anew.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io::{self, Write};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::fault::{FaultKind, SelectorKind};
 use paxosctl_engine::history::micros;
-use paxosctl_engine::name::server_of;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::System;
 use paxosctl_engine::under_test::NodeChange;
 use paxosctl_engine::workload::Model;
 use paxosctl_tables::ServerId;
-use paxosctl_tables::host::HostFaultRule;
-use paxosctl_tables::internal::ServerRule;
-use paxosctl_tables::link::Rule;
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{Clusters, RunningCluster, VERSION, read_json, remove, write_json};
+use super::cluster::{Clusters, RunningCluster, VERSION, remove};
 use super::external::SupervisedCluster;
 use crate::program::clock::{monotonic, unix_ms};
 use crate::program::exit::Failure;
 use crate::program::private_fs;
-use crate::program::process::{Identity, MACHINE_FILE, Process};
 
-const ACTIVE_FAULTS_FILE: &str = "by_hand.json";
 const RECORD_FILE: &str = "faults.jsonl";
 /// Format version of a record for an external system.
 const EXTERNAL_VERSION: u32 = 2;
-
-/// The manual faults that have not been healed.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct ActiveFaults {
-    pub(crate) version: u32,
-    /// Number of faults so far. Their IDs are `h1`, `h2`, …
-    pub faults: u64,
-    pub links: Vec<ActiveLinkFault>,
-    #[serde(default)]
-    pub disks: Vec<ActiveHostFault>,
-    /// Nodes that were killed or stopped manually, or crashed by a disk fault.
-    pub down: Vec<String>,
-    /// Processes waiting to heal a timed fault. They are killed with the cluster.
-    #[serde(default)]
-    pub healers: Vec<Identity>,
-}
-
-/// An active link fault and its rules.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ActiveLinkFault {
-    /// The fault's ID, such as `h3`, which its rules share.
-    pub fault: String,
-    /// Description: `delay s1<->s2 by 150ms`.
-    pub words: String,
-    pub rules: Vec<Rule>,
-}
-
-/// An active disk or clock fault and its rules.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ActiveHostFault {
-    /// The fault's ID, such as `h3`, which its rules share.
-    pub fault: String,
-    /// Description: `slow_disk s2 by 20ms`.
-    pub words: String,
-    pub rules: Vec<ServerRule>,
-    /// The servers that the fault crashed and that have not been restarted.
-    pub ended: Vec<String>,
-}
 
 /// A fault as given on the command line, in the form of an entry of a plan's `faults`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -197,6 +152,15 @@ impl RecordHeader {
 }
 
 impl RawFault {
+    /// A fault without parameters.
+    pub fn new(kind: &str, selector: String) -> RawFault {
+        RawFault {
+            verb: kind.to_owned(),
+            on: selector,
+            options: None,
+        }
+    }
+
     /// Renders the fault as a YAML plan entry: `kill: "leader"`, `delay: {link: "s1->s2", by: "150ms"}`. Several links
     /// become a list.
     pub fn yaml(&self, on: &[String]) -> String {
@@ -260,113 +224,24 @@ impl FaultRecord {
             FaultRecord::Break { at_us, .. } | FaultRecord::Heal { at_us, .. } => *at_us,
         }
     }
-}
 
-impl ActiveFaults {
-    /// Allocates the next fault ID.
-    pub fn next_fault_id(&mut self) -> String {
-        self.faults += 1;
-        format!("h{}", self.faults)
-    }
-
-    /// Updates the list of nodes that faults have taken down.
-    pub fn track_down_nodes(&mut self, changes: &[NodeChange]) {
-        for change in changes {
-            match change {
-                NodeChange::Exited { node, .. } if !self.down.contains(node) => {
-                    self.down.push(node.clone());
-                }
-                NodeChange::Started { node, .. } => {
-                    self.down
-                        .retain(|other| other != node && server_of(other) != node);
-                    for disks in &mut self.disks {
-                        disks.ended.retain(|ended| ended != node);
-                    }
-                    let is_over =
-                        |disks: &ActiveHostFault| disks.rules.is_empty() && disks.ended.is_empty();
-                    self.disks.retain(|disks| !is_over(disks));
-                }
-                _ => {}
-            }
+    /// Moves the step to this instant.
+    pub fn set_time(&mut self, now_us: u64) {
+        if let FaultRecord::Break { at_us, done_us, .. }
+        | FaultRecord::Heal { at_us, done_us, .. } = self
+        {
+            (*at_us, *done_us) = (now_us, now_us);
         }
-    }
-
-    /// Records servers crashed by a disk fault: they are down, no command took them down, and a fatal rule is active
-    /// for them. One-shot rules are then removed. Returns whether there were any.
-    pub fn track_crashes<'a>(&mut self, down: impl IntoIterator<Item = &'a String>) -> bool {
-        let mut is_any = false;
-        for node in down {
-            if self.down.contains(node) {
-                continue;
-            }
-            let ends = |rule: &ServerRule| rule.node == *node && rule.what.is_fatal();
-            let mut disks = self.disks.iter_mut();
-            let Some(disks) = disks.find(|disks| disks.rules.iter().any(ends)) else {
-                continue;
-            };
-            disks
-                .rules
-                .retain(|rule| !ends(rule) || !rule.what.is_one_shot());
-            disks.ended.push(node.clone());
-            self.down.push(node.clone());
-            is_any = true;
-        }
-        is_any
-    }
-
-    /// The servers that this disk fault crashed and that have not been restarted.
-    pub fn crashed_by(&self, fault: &str) -> Vec<String> {
-        let disks = self.disks.iter().filter(|disks| disks.fault == fault);
-        disks.flat_map(|disks| disks.ended.clone()).collect()
-    }
-
-    /// The rules for `Action::Machine`. A supervisor applies [`ActiveFaults::server_rules`] instead.
-    pub fn disk_rules(&self) -> Vec<HostFaultRule> {
-        ServerRule::host_rules(&self.server_rules())
-    }
-
-    /// The rules of all active faults on servers.
-    pub fn server_rules(&self) -> Vec<ServerRule> {
-        let disks = self.disks.iter();
-        disks.flat_map(|disks| disks.rules.clone()).collect()
-    }
-
-    /// The rules of all active link faults.
-    pub fn rules(&self) -> Vec<Rule> {
-        let links = self.links.iter();
-        links.flat_map(|links| links.rules.clone()).collect()
     }
 }
 
 impl Clusters {
-    /// # Errors
-    /// The file cannot be read, or was written by another version.
-    pub(crate) fn load_active_faults(&self, name: &str) -> Result<ActiveFaults, Failure> {
-        Ok(read_json(&self.cluster_dir(name).join(ACTIVE_FAULTS_FILE))?.unwrap_or_default())
-    }
-
-    /// # Errors
-    /// The file cannot be written.
-    pub(crate) fn store_active_faults(
-        &self,
-        name: &str,
-        active: &ActiveFaults,
-    ) -> Result<(), Failure> {
-        let versioned = ActiveFaults {
-            version: VERSION,
-            ..active.clone()
-        };
-        write_json(&self.cluster_dir(name).join(ACTIVE_FAULTS_FILE), &versioned)
-    }
-
     /// Starts a new fault record for a cluster that has just become ready.
     ///
     /// # Errors
     /// The files cannot be written.
     pub(crate) fn begin_fault_records(&self, header: &RecordHeader) -> Result<(), Failure> {
-        let dir = self.cluster_dir(&header.name);
-        self.clear_active_faults(&header.name)?;
-        let path = dir.join(RECORD_FILE);
+        let path = self.cluster_dir(&header.name).join(RECORD_FILE);
         remove(&path)?;
         append(&path, &FaultRecord::Cluster(header.clone()))
     }
@@ -389,18 +264,42 @@ impl Clusters {
         &self,
         name: &str,
     ) -> Result<Option<(RecordHeader, Vec<FaultRecord>)>, Failure> {
+        self.read_fault_log(name, usize::MAX)
+    }
+
+    /// The first line of [`Clusters::fault_records`].
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub(crate) fn fault_header(&self, name: &str) -> Result<Option<RecordHeader>, Failure> {
+        Ok(self.read_fault_log(name, 1)?.map(|(header, _)| header))
+    }
+
+    fn read_fault_log(
+        &self,
+        name: &str,
+        max_lines: usize,
+    ) -> Result<Option<(RecordHeader, Vec<FaultRecord>)>, Failure> {
         let path = self.cluster_dir(name).join(RECORD_FILE);
-        let text = match fs::read_to_string(&path) {
-            Ok(text) => text,
+        let unreadable = |error| Failure::file("read", &path, error);
+        let mut file = match File::open(&path) {
+            Ok(file) => BufReader::new(file),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(Failure::file("read", &path, error)),
+            Err(error) => return Err(unreadable(error)),
         };
         let damaged = |problem: &str| Failure::Cluster(format!("{} {problem}", path.display()));
         let mut records = Vec::new();
-        for (number, line) in text.lines().enumerate() {
-            let record = serde_json::from_slice(line.as_bytes())
-                .map_err(|error| damaged(&format!("is corrupt at line {}: {error}", number + 1)))?;
-            records.push(record);
+        for number in 1..=max_lines {
+            let mut line = Vec::new();
+            file.read_until(b'\n', &mut line).map_err(unreadable)?;
+            match serde_json::from_slice(&line) {
+                Ok(record) => records.push(record),
+                // The end of the file, or a line that the supervisor is writing.
+                Err(_) if !line.ends_with(b"\n") => break,
+                Err(error) => {
+                    return Err(damaged(&format!("is corrupt at line {number}: {error}")));
+                }
+            }
         }
         if records.is_empty() {
             return Err(damaged("is empty"));
@@ -424,30 +323,6 @@ impl Clusters {
         names.retain(|name| self.cluster_dir(name).join(RECORD_FILE).is_file());
         Ok(names)
     }
-
-    /// Clears all active faults, and kills the processes waiting to heal them.
-    pub(super) fn clear_active_faults(&self, name: &str) -> Result<(), Failure> {
-        let active = self.load_active_faults(name)?;
-        for rule in active.disk_rules() {
-            // Otherwise the node's next process would start with the disk fault.
-            let _ = fs::remove_file(self.cluster_dir(name).join(&rule.node).join(MACHINE_FILE));
-        }
-        kill_healers(active.healers)?;
-        remove(&self.cluster_dir(name).join(ACTIVE_FAULTS_FILE))
-    }
-}
-
-/// Kills the processes waiting to heal timed faults.
-///
-/// # Errors
-/// A process cannot be killed.
-pub fn kill_healers(healers: Vec<Identity>) -> Result<(), Failure> {
-    for healer in healers {
-        if let Some(mut process) = Process::adopt("healer", healer) {
-            process.kill()?;
-        }
-    }
-    Ok(())
 }
 
 fn append(path: &Path, record: &FaultRecord) -> Result<(), Failure> {
@@ -462,6 +337,8 @@ fn append(path: &Path, record: &FaultRecord) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn raw_fault(kind: &str, options: Option<&[(&str, &str)]>) -> RawFault {
@@ -526,23 +403,10 @@ mod tests {
         clusters
             .append_fault_record("chat", &record)
             .expect("recorded");
-        let mut active = ActiveFaults::default();
-        assert_eq!(active.next_fault_id(), "h1");
-        clusters
-            .store_active_faults("chat", &active)
-            .expect("written");
-        assert_eq!(
-            clusters
-                .load_active_faults("chat")
-                .expect("readable")
-                .faults,
-            1
-        );
         let read = clusters.fault_records("chat").expect("readable");
         assert_eq!(read, Some((header.clone(), vec![record])));
         clusters.begin_fault_records(&header).expect("begun");
         let read = clusters.fault_records("chat").expect("readable");
         assert_eq!(read, Some((header, Vec::new())));
-        assert_eq!(clusters.load_active_faults("chat").expect("none").faults, 0);
     }
 }

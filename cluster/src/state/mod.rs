@@ -14,15 +14,12 @@ mod secret;
 pub(crate) mod tree;
 
 pub use checksummed::ChecksummedFile;
-pub use cluster::{Clusters, Formation, Lock, RunningCluster, RunningNode};
+pub use cluster::{Clusters, Formation, RunningCluster, RunningNode};
 pub use execution::Execution;
 pub use external::{SOCKET_FILE, StoredSystem, SupervisedCluster};
 pub use inputs::{Checkout, Inputs, Platform};
 pub use lookup::AnyCluster;
-pub use manual_faults::{
-    ActiveFaults, ActiveHostFault, ActiveLinkFault, ExternalSystem, FaultRecord, RawFault,
-    RecordHeader, kill_healers,
-};
+pub use manual_faults::{ExternalSystem, FaultRecord, RawFault, RecordHeader};
 pub use run_dir::{MESSAGES_FILE, NODES_DIR, RunDir, RunLocation};
 pub use secret::{SECRET_FILE, SECRET_FLAG, SecretError, load_or_create_secret, read_secret};
 

@@ -2,12 +2,12 @@
 //! namespace, and containers and machines may share a cluster's directory.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{Clusters, RunningCluster, STATE_FILE};
-use super::external::SupervisedCluster;
+use super::cluster::{Clusters, STATE_FILE};
+use super::lookup::AnyCluster;
 use crate::program::exit::Failure;
 use crate::program::process::{boot_id, is_in_use};
 
@@ -49,32 +49,24 @@ impl Clusters {
     /// # Errors
     /// The cluster's processes appear to run in another container or on another machine. A command that cannot see them
     /// must neither delete the cluster's state nor start it.
-    pub fn require_visible(&self, cluster: &RunningCluster) -> Result<(), Failure> {
-        let name = &cluster.name;
-        let gone = |dir: PathBuf| is_in_use(&dir).is_ok_and(|in_use| !in_use);
-        // The same directory may have a different path there.
-        let dir_of = |node: &str| self.cluster_dir(name).join(node);
-        let are_gone = || {
-            (cluster.nodes.iter()).all(|node| {
-                gone(dir_of(&node.name)) || !dir_of(&node.name).exists() && gone(node.dir.clone())
-            })
+    pub fn require_visible(&self, cluster: &AnyCluster) -> Result<(), Failure> {
+        let (name, dir) = (cluster.name(), self.cluster_dir(cluster.name()));
+        // The supervisor locks the cluster's directory, and each node of the chat its own. The supervisors of control
+        // version 1 lock the state file.
+        let mut locked = vec![dir.clone()];
+        let (pids, state) = match cluster {
+            AnyCluster::Chat(chat) => {
+                // The same directory may have a different path there.
+                let nodes = chat.nodes.iter();
+                locked.extend(nodes.flat_map(|node| [dir.join(&node.name), node.dir.clone()]));
+                (&chat.pids, dir.join(STATE_FILE))
+            }
+            AnyCluster::Kept(external) => (&external.pids, self.supervised_file(name)),
         };
-        check_visible(
-            name,
-            &cluster.pids,
-            &self.cluster_dir(name).join(STATE_FILE),
-            are_gone,
-        )
-    }
-
-    /// The same check for a supervised cluster.
-    ///
-    /// # Errors
-    /// As for the chat.
-    pub fn require_supervised_visible(&self, cluster: &SupervisedCluster) -> Result<(), Failure> {
-        let file = self.supervised_file(&cluster.name);
-        let is_gone = || is_in_use(&file).is_ok_and(|in_use| !in_use);
-        check_visible(&cluster.name, &cluster.pids, &file, is_gone)
+        locked.push(state.clone());
+        locked.retain(|path| path.exists());
+        let is_gone = || (locked.iter()).all(|path| is_in_use(path).is_ok_and(|in_use| !in_use));
+        check_visible(name, pids, &state, is_gone)
     }
 }
 

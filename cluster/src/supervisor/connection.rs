@@ -9,20 +9,25 @@ use super::socket;
 use crate::program::clock::monotonic;
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
-use crate::program::state::{Clusters, SupervisedCluster};
+use crate::program::state::{AnyCluster, Clusters};
 
 /// Timeout of requests that the supervisor handles at once.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout of requests that may wait for servers to stop or to be prepared again.
-const ACTION_TIMEOUT: Duration = Duration::from_secs(180);
+pub const ACTION_TIMEOUT: Duration = Duration::from_secs(180);
+/// Time allowed for a supervisor to stop its cluster.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time for which a request in progress may still finish after Ctrl-C.
-const INTERRUPT_GRACE: Duration = Duration::from_secs(3);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+pub const INTERRUPT_GRACE: Duration = Duration::from_secs(3);
+/// Interval for checking whether the command was interrupted.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A connection to a supervisor.
 #[derive(Debug)]
 pub struct Connection {
     stream: BufReader<UnixStream>,
+    /// The part of the next response that has arrived.
+    line: Vec<u8>,
     interrupt: Interrupt,
     name: String,
     pid: u32,
@@ -33,15 +38,13 @@ impl Connection {
     /// The supervisor is gone, or does not listen.
     pub fn open(
         clusters: &Clusters,
-        cluster: &SupervisedCluster,
+        cluster: &AnyCluster,
         interrupt: &Interrupt,
     ) -> Result<Connection, Failure> {
-        clusters.require_supervised_visible(cluster)?;
-        let name = &cluster.name;
-        if !cluster.is_up() {
-            return Err(Failure::Cluster(killed_message(name, cluster.keeper.pid)));
-        }
-        if cluster.is_stopped_simulation {
+        let name = cluster.name();
+        let killed = || Failure::Cluster(killed_message(name));
+        let pid = cluster.supervisor().ok_or_else(killed)?.pid;
+        if matches!(cluster, AnyCluster::Kept(cluster) if cluster.is_stopped_simulation) {
             return Err(Failure::Usage(format!(
                 "`{name}` is a stopped simulation, which only a debugger can inspect; `paxosctl down {name}` ends it"
             )));
@@ -52,77 +55,70 @@ impl Connection {
             stream.set_write_timeout(Some(QUERY_TIMEOUT))?;
             Ok(stream)
         };
-        let stream = connect().map_err(|error| match cluster.is_up() {
-            true => unresponsive(name, cluster.keeper.pid, &error),
-            false => Failure::Cluster(killed_message(name, cluster.keeper.pid)),
+        let stream = connect().map_err(|error| match cluster.supervisor() {
+            Some(_) if error.kind() == ErrorKind::NotFound => stopped(name),
+            Some(_) => unresponsive(name, pid, &error),
+            None => killed(),
         })?;
         Ok(Connection {
             stream: BufReader::new(stream),
+            line: Vec::new(),
             interrupt: interrupt.clone(),
-            name: name.clone(),
-            pid: cluster.keeper.pid,
+            name: name.to_owned(),
+            pid,
         })
     }
 
-    /// Sends a request and waits for the response. After Ctrl-C it waits only for a short grace period.
+    /// Sends a request and waits for its first response. After Ctrl-C it waits only for a short grace period.
     ///
     /// # Errors
     /// The supervisor refused, exited or did not respond, or we were interrupted.
     pub fn request(&mut self, request: &Request) -> Result<Response, Failure> {
-        let timeout = match request {
-            Request::Look | Request::Note(_) | Request::Enter { .. } => QUERY_TIMEOUT,
-            Request::Act { .. }
-            | Request::Watch { .. }
-            | Request::Ahead
-            | Request::Locate(_)
-            | Request::End => ACTION_TIMEOUT,
-        };
-        let response = self.exchange(request, timeout);
-        let response = response.map_err(|error| unresponsive(&self.name, self.pid, &error))?;
-        match response {
-            Some(Response::Refused(reason)) => Err(Failure::Cluster(reason)),
-            Some(response) => Ok(response),
-            None => {
-                self.interrupt.check()?;
-                Err(Failure::Cluster(format!(
-                    "the cluster `{}` was stopped by another command",
-                    self.name
-                )))
-            }
-        }
-    }
-
-    /// `None` if the supervisor exited, or we were interrupted.
-    fn exchange(&mut self, request: &Request, timeout: Duration) -> io::Result<Option<Response>> {
         let mut line = serde_json::to_vec(request).expect("a request is JSON");
         line.push(b'\n');
-        match self.stream.get_mut().write_all(&line) {
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(None),
-            written => written?,
-        }
-        line.clear();
-        let mut deadline = monotonic() + timeout;
-        let mut is_interrupted = false;
-        while !line.ends_with(b"\n") {
-            match self.stream.read_until(b'\n', &mut line) {
-                Ok(0) => return Ok(None),
-                Ok(_) => {}
-                Err(error) if error.kind() == ErrorKind::ConnectionReset => return Ok(None),
+        let written = self.stream.get_mut().write_all(&line);
+        written.map_err(|error| self.failure(&error))?;
+        let (timeout, grace) = match request {
+            Request::Status | Request::Enter { .. } => (QUERY_TIMEOUT, INTERRUPT_GRACE),
+            Request::AwaitReady { timeout } => {
+                (timeout.saturating_add(QUERY_TIMEOUT), Duration::ZERO)
+            }
+            Request::Stop => (STOP_TIMEOUT, INTERRUPT_GRACE),
+            _ => (ACTION_TIMEOUT, INTERRUPT_GRACE),
+        };
+        let response = self.receive(timeout, grace)?;
+        response.ok_or_else(|| self.timed_out())
+    }
+
+    /// Waits for the next response, and after Ctrl-C for at most `grace`. `None` if the timeout expires.
+    ///
+    /// # Errors
+    /// The supervisor refused or exited, or we were interrupted.
+    pub fn receive(
+        &mut self,
+        timeout: Duration,
+        grace: Duration,
+    ) -> Result<Option<Response>, Failure> {
+        let mut deadline = monotonic().saturating_add(timeout);
+        loop {
+            match self.stream.read_until(b'\n', &mut self.line) {
+                Ok(_) if self.line.ends_with(b"\n") => break,
+                Ok(_) => return Err(stopped(&self.name)),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                Err(error) => return Err(error),
+                Err(error) => return Err(self.failure(&error)),
             }
-            if self.interrupt.is_set() && !is_interrupted {
-                is_interrupted = true;
-                deadline = deadline.min(monotonic() + INTERRUPT_GRACE);
+            if self.interrupt.is_set() {
+                deadline = deadline.min(monotonic() + grace);
             }
-            if monotonic() >= deadline && !line.ends_with(b"\n") {
-                return match is_interrupted {
-                    true => Ok(None),
-                    false => Err(ErrorKind::TimedOut.into()),
-                };
+            if monotonic() >= deadline {
+                return self.interrupt.check().map(|()| None);
             }
         }
-        Ok(Some(serde_json::from_slice(&line)?))
+        match serde_json::from_slice(&std::mem::take(&mut self.line)) {
+            Ok(Response::Refused(failure)) => Err(failure),
+            Ok(response) => Ok(Some(response)),
+            Err(_) => Err(self.unexpected_response()),
+        }
     }
 
     /// Requests the cluster's status.
@@ -130,25 +126,40 @@ impl Connection {
     /// # Errors
     /// As for [`Connection::request`].
     pub fn status(&mut self) -> Result<ClusterStatus, Failure> {
-        match self.request(&Request::Look)? {
-            Response::Seen(seen) => Ok(*seen),
+        match self.request(&Request::Status)? {
+            Response::Status(status) => Ok(*status),
             _ => Err(self.unexpected_response()),
         }
     }
 
     /// The error for a response of the wrong type.
     pub fn unexpected_response(&self) -> Failure {
-        let other = io::Error::other("it runs another version of paxosctl");
-        unresponsive(&self.name, self.pid, &other)
+        self.failure(&io::Error::other("its response is invalid"))
+    }
+
+    /// The error for a response that is overdue.
+    pub fn timed_out(&self) -> Failure {
+        self.failure(&ErrorKind::TimedOut.into())
+    }
+
+    fn failure(&self, error: &io::Error) -> Failure {
+        match error.kind() {
+            ErrorKind::BrokenPipe | ErrorKind::ConnectionReset => stopped(&self.name),
+            _ => unresponsive(&self.name, self.pid, error),
+        }
     }
 }
 
 /// The message for a cluster whose supervisor was killed.
-pub fn killed_message(name: &str, pid: u32) -> String {
+pub fn killed_message(name: &str) -> String {
     format!(
-        "the supervisor of the cluster `{name}` (pid {pid}) was killed, which stopped all its nodes; \
-         `paxosctl down {name}` cleans up, `paxosctl up` starts it again"
+        "the supervisor of the cluster `{name}` was killed, which stopped all its nodes; `paxosctl down {name}` \
+         cleans up, `paxosctl up` starts it again"
     )
+}
+
+fn stopped(name: &str) -> Failure {
+    Failure::Cluster(format!("the cluster `{name}` was stopped"))
 }
 
 fn unresponsive(name: &str, pid: u32, error: &io::Error) -> Failure {

@@ -1,45 +1,54 @@
-//! The supervisor's server: one thread owns the cluster and handles requests in order.
+//! The supervisor's loop: one thread owns the cluster, and never waits for a node.
 
-use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex};
-use std::thread::{self, Builder, JoinHandle};
+use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-use paxosctl_engine::under_test::{Action, Backend, Effect, NodeChange, Observation};
+use paxosctl_engine::under_test::{JobId, Observation};
 
-use super::dashboard_feed::DashboardFeed;
-use super::publish::Publisher;
+use super::faults::FaultOwner;
+use super::listener::{Requests, Responder, accept_loop};
 use super::rpc::{ClusterStatus, Request, Response};
 use super::socket;
-use crate::program::backend::external::ExternalBackend;
+use super::system::SupervisedSystem;
+use crate::program::backend::external::ReadinessCheck;
+use crate::program::clock::monotonic;
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
-use crate::program::process::lock_dir;
-use crate::program::state::{ActiveFaults, Clusters, SupervisedCluster};
-use crate::program::sync_util::lock;
+use crate::program::output::note;
+use crate::program::process::{Identity, file_limit, lock_dir};
+use crate::program::state::{Clusters, RecordHeader};
 
 const LOG_FILE: &str = "keeper.log";
-/// Interval for polling the cluster while no request arrives.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Time for which a command waits for the servers that it started. Without a quorum, some never become ready.
-const READY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time after which a status request gets the cached status if the supervisor is busy.
-const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
-/// Maximum length of a request line, in bytes.
-const MAX_LINE_BYTES: u64 = 16 << 20;
+/// Interval for polling the cluster while no request is in progress.
+const IDLE_INTERVAL: Duration = Duration::from_millis(100);
+/// Bounds of that interval while a request is in progress. It grows with the time since the latest request or timer.
+const MIN_BUSY_INTERVAL: Duration = Duration::from_millis(1);
+const MAX_BUSY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A supervised cluster, and the state file through which other commands find it.
+/// A cluster that has become ready, and is to be supervised.
 pub struct Supervised {
-    pub cluster: ExternalBackend,
-    pub publisher: Option<Publisher>,
-    pub state: SupervisedCluster,
+    pub system: SupervisedSystem,
+    pub header: RecordHeader,
     pub clusters: Clusters,
+    /// The process with which the cluster ends.
+    pub owner: Option<Identity>,
     /// Callback for every observation.
-    pub on_observation: Box<dyn FnMut(&Observation) + Send>,
+    pub on_observation: fn(&Observation),
+}
+
+impl Supervised {
+    /// A cluster without an owner, whose events are not shown.
+    pub fn new(system: SupervisedSystem, header: RecordHeader, clusters: &Clusters) -> Supervised {
+        Supervised {
+            system,
+            header,
+            clusters: clusters.clone(),
+            owner: None,
+            on_observation: |_| {},
+        }
+    }
 }
 
 /// Handle to the thread that owns the cluster.
@@ -48,16 +57,9 @@ pub struct Supervisor {
     /// Log file for the supervisor's output once it is detached.
     pub(super) log: PathBuf,
     thread: JoinHandle<()>,
-    jobs: Sender<Job>,
+    requests: Requests,
     /// Closed when the thread exits.
     alive: Receiver<()>,
-}
-
-/// A request and the channel for its response.
-#[derive(Debug)]
-struct Job {
-    request: Request,
-    reply_to: Sender<Response>,
 }
 
 impl Supervisor {
@@ -66,65 +68,60 @@ impl Supervisor {
     /// # Errors
     /// A file cannot be written, or a thread cannot be started. The cluster was stopped.
     pub fn start(supervised: Supervised) -> Result<Supervisor, Failure> {
-        let (name, clusters) = (supervised.state.name.clone(), supervised.clusters.clone());
-        let started = Supervisor::begin(supervised);
-        if started.is_err() {
-            // Remove the state file, which would name a supervisor that does not exist.
-            let _ = clusters.remove_supervised(&name);
-        }
-        started
+        let (name, clusters) = (supervised.header.name.clone(), supervised.clusters.clone());
+        // Remove the state file, which would name a supervisor that does not exist.
+        Supervisor::begin(supervised).inspect_err(|_| drop(clusters.remove(&name)))
     }
 
-    fn begin(supervised: Supervised) -> Result<Supervisor, Failure> {
-        let dir = supervised.clusters.cluster_dir(&supervised.state.name);
+    fn begin(mut supervised: Supervised) -> Result<Supervisor, Failure> {
+        // Every command that waits for a timer has a connection.
+        file_limit::raise();
+        let dir = supervised.clusters.cluster_dir(&supervised.header.name);
         let failed = |error| Failure::file("create a socket in", &dir, error);
         let listener = socket::listen(&dir).map_err(failed)?;
-        supervised.clusters.write_supervised(&supervised.state)?;
-        let file = supervised.clusters.supervised_file(&supervised.state.name);
-        let lock = lock_dir(&file).map_err(|error| Failure::file("lock", &file, error))?;
-        let (jobs, to_do) = channel();
-        let last_status = Arc::new(Mutex::new(ClusterStatus::default()));
+        let lock = lock_dir(&dir).map_err(|error| Failure::file("lock", &dir, error))?;
+        supervised
+            .clusters
+            .begin_fault_records(&supervised.header)?;
+        supervised.system.save_state(&supervised.clusters)?;
+        let (requests, incoming) = channel();
         let failed = |error| Failure::Cluster(format!("cannot start a thread: {error}"));
-        let (asking, last) = (jobs.clone(), Arc::clone(&last_status));
+        let sender = requests.clone();
         Builder::new()
-            .name("door".into())
-            .spawn(move || accept_loop(&listener, &asking, &last))
+            .name("listener".into())
+            .spawn(move || accept_loop(&listener, &sender))
             .map_err(failed)?;
         let (alive_sender, alive) = channel();
-        let thread = Builder::new().name("keeper".into()).spawn(move || {
+        let thread = Builder::new().name("supervisor".into()).spawn(move || {
             let _held: (_, Sender<()>) = (lock, alive_sender);
-            let mut supervisor = SupervisorState {
+            let mut state = SupervisorState {
+                faults: FaultOwner::new(supervised.clusters.clone(), &supervised.header),
                 supervised,
-                in_force: ActiveFaults::default(),
-                hits: BTreeMap::new(),
-                feed: DashboardFeed::new(),
-                last_status,
+                probes: Vec::new(),
+                waits: Vec::new(),
+                active_at: monotonic(),
             };
-            let reply_to = supervisor.serve(&to_do);
-            supervisor.shut_down();
-            if let Some(reply_to) = reply_to {
-                let _ = reply_to.send(Response::Ended);
-            }
+            let responder = state.serve(&incoming);
+            state.shut_down();
+            responder.send(Response::Stopped);
         });
-        let thread = thread.map_err(failed)?;
         Ok(Supervisor {
             log: dir.join(LOG_FILE),
-            thread,
-            jobs,
+            thread: thread.map_err(failed)?,
+            requests,
             alive,
         })
     }
 
-    /// Returns when the cluster has stopped: another command stopped it, or we were interrupted and stop it here.
+    /// Returns when the cluster has stopped: another command stopped it, its owner exited, or we were interrupted and
+    /// stop it here.
     ///
     /// # Errors
     /// The supervisor failed. The cluster ended with it.
     pub fn wait(self, interrupt: &Interrupt) -> Result<(), Failure> {
-        while self.alive.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        while self.alive.recv_timeout(IDLE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             if interrupt.is_set() {
-                let (reply_to, _) = channel();
-                let request = Request::End;
-                let _ = self.jobs.send(Job { request, reply_to });
+                let _ = self.requests.send((Request::Stop, Responder::none()));
                 break;
             }
         }
@@ -138,243 +135,131 @@ impl Supervisor {
 /// State of the supervisor's thread.
 struct SupervisorState {
     supervised: Supervised,
-    in_force: ActiveFaults,
-    hits: BTreeMap<String, u64>,
-    feed: DashboardFeed,
-    last_status: Arc<Mutex<ClusterStatus>>,
+    faults: FaultOwner,
+    /// The probes that locate a server.
+    probes: Vec<(JobId, Responder)>,
+    /// The requests that wait for readiness, with their deadlines.
+    waits: Vec<(ReadinessCheck, Duration, Responder)>,
+    /// Time of the latest request or timer.
+    active_at: Duration,
 }
 
 impl SupervisorState {
-    /// Handles requests until one asks to stop the cluster, and returns that request's response channel.
-    fn serve(&mut self, jobs: &Receiver<Job>) -> Option<Sender<Response>> {
-        loop {
-            match jobs.recv_timeout(self.feed.wait(&mut self.supervised.cluster, POLL_INTERVAL)) {
-                Ok(job) if job.request == Request::End => return Some(job.reply_to),
-                Ok(job) => {
-                    let response = self.handle(job.request);
-                    // The requester may be gone.
-                    let _ = job.reply_to.send(response);
+    /// Handles requests until the cluster is to stop, and returns the responder of the request to stop it.
+    fn serve(&mut self, incoming: &Receiver<(Request, Responder)>) -> Responder {
+        while self.supervised.owner.is_none_or(Identity::is_alive) {
+            let timeout = self.poll_interval();
+            let timeout = self.supervised.system.serve_dashboard(timeout);
+            let received = incoming.recv_timeout(timeout).ok();
+            // A request sees everything that happened before it.
+            self.advance();
+            match received {
+                Some((Request::Stop, responder)) => return responder,
+                Some((request, responder)) => {
+                    self.handle(request, responder);
+                    self.active_at = monotonic();
                 }
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return None,
+                None => {}
             }
-            self.refresh();
+        }
+        note("the cluster's owner has exited");
+        Responder::none()
+    }
+
+    fn poll_interval(&mut self) -> Duration {
+        let now = monotonic();
+        let is_busy = self.faults.is_busy() || !self.probes.is_empty() || !self.waits.is_empty();
+        let interval = if is_busy {
+            (now.saturating_sub(self.active_at) / 16).clamp(MIN_BUSY_INTERVAL, MAX_BUSY_INTERVAL)
+        } else {
+            IDLE_INTERVAL
+        };
+        match self.faults.next_timer() {
+            Some(due) if due <= now + interval => {
+                self.active_at = due;
+                due.saturating_sub(now)
+            }
+            _ => interval,
         }
     }
 
-    /// Collects observations and updates the cached status.
-    fn refresh(&mut self) {
-        let cluster = &mut self.supervised.cluster;
-        for observation in cluster.poll(cluster.now()) {
-            if let Observation::Hits(hits) = &observation {
-                let packets: u64 = hits.links.iter().map(|(_, packets)| packets).sum();
-                *self.hits.entry(hits.rule.clone()).or_default() += packets;
-            }
+    /// Collects observations, and takes all requests as far as they go without waiting.
+    fn advance(&mut self) {
+        let system = &mut self.supervised.system;
+        let now = system.backend().now();
+        for observation in system.backend().poll(now) {
             (self.supervised.on_observation)(&observation);
-            self.feed.observe(observation);
+            self.faults.observe(system, &observation);
+            system.observe(observation);
         }
-        let status = self.supervised.cluster.status();
-        let down = status.servers.iter().filter(|server| !server.is_up());
-        self.in_force.track_crashes(down.map(|server| &server.name));
-        let last_status = ClusterStatus {
-            status,
-            nodes: self.supervised.cluster.node_summaries(),
-            role_leaders: self.supervised.cluster.role_leaders(),
-            in_force: self.in_force.clone(),
-            hits: self.hits.clone(),
-            is_busy: false,
-            published: (self.supervised.publisher.iter())
-                .flat_map(|publisher| publisher.mappings.clone())
-                .collect(),
-        };
-        *lock(&self.last_status) = last_status;
-    }
-
-    fn handle(&mut self, request: Request) -> Response {
-        match request {
-            Request::Look => {
-                self.refresh();
-                let last_status = lock(&self.last_status);
-                Response::Seen(Box::new(last_status.clone()))
-            }
-            Request::Watch { since, client } => {
-                match self.feed.poll(&mut self.supervised.cluster, since, client) {
-                    Ok(sight) => Response::Sight(Box::new(sight)),
-                    Err(error) => Response::Refused(error.to_string()),
-                }
-            }
-            Request::Ahead => Response::Ahead(self.supervised.cluster.ahead()),
-            Request::Locate(query) => Response::Located(self.supervised.cluster.locate(&query)),
-            Request::Act { action, in_force } => {
-                // Attribute the hits so far to the outgoing rules.
-                self.refresh();
-                let before = std::mem::replace(&mut self.in_force, in_force);
-                let cluster = &mut self.supervised.cluster;
-                let applied = match action {
-                    Action::Machine { .. } => {
-                        cluster.set_server_rules(&self.in_force.server_rules())
-                    }
-                    _ => cluster.apply(&action),
-                };
-                match applied {
-                    Ok(effect) => {
-                        self.in_force.track_down_nodes(&effect.changes);
-                        self.record_hosts();
-                        // Refresh now, so that others see the new status during the wait.
-                        self.refresh();
-                        let late = self.await_started(&effect);
-                        Response::Done { effect, late }
-                    }
-                    Err(error) => {
-                        if matches!(action, Action::Links { .. } | Action::Machine { .. }) {
-                            self.in_force = before;
-                        }
-                        Response::Refused(error.to_string())
-                    }
-                }
-            }
-            Request::Note(in_force) => {
-                self.in_force = in_force;
-                Response::Noted
-            }
-            Request::Enter { node } => match self.supervised.cluster.enter_info(&node) {
-                Ok(Some(way)) => Response::Way(Box::new(way)),
-                Ok(None) => {
-                    let nodes = self.supervised.cluster.node_summaries();
-                    let names: Vec<String> = nodes.into_iter().map(|one| one.name).collect();
-                    let names = names.join(", ");
-                    Response::Refused(format!("unknown node `{node}`; the nodes are {names}"))
-                }
-                Err(error) => Response::Refused(error),
-            },
-            Request::End => Response::Ended,
-        }
-    }
-
-    /// Updates the state file if a restarted server got a new host.
-    fn record_hosts(&mut self) {
-        let Supervised {
-            cluster,
-            state,
-            clusters,
-            ..
-        } = &mut self.supervised;
-        let hosts = cluster.init_processes();
-        if hosts != state.hosts {
-            state.hosts = hosts;
-            // `down` waits for the supervisor's response, and needs the file only if the supervisor is killed.
-            let _ = clusters.write_supervised(state);
-        }
-    }
-
-    /// Waits for started servers to become ready, and returns those that need longer.
-    fn await_started(&mut self, effect: &Effect) -> Vec<(String, String)> {
-        let started = effect.changes.iter().filter_map(|change| match change {
-            NodeChange::Started { node, .. } => Some(node.clone()),
-            _ => None,
+        self.faults.advance(system);
+        self.probes.retain(|(job, responder)| {
+            let server = system.backend().poll_probe(*job);
+            server
+                .map(|server| responder.send(Response::Located(server)))
+                .is_none()
         });
-        let started: Vec<String> = started.collect();
-        match started.is_empty() {
-            true => Vec::new(),
-            false => self.supervised.cluster.await_ready(&started, READY_TIMEOUT),
-        }
-    }
-
-    /// Stops the cluster, and removes its state files once nothing of it is left.
-    fn shut_down(self) {
-        let Supervised {
-            cluster,
-            state,
-            clusters,
-            publisher,
-            ..
-        } = self.supervised;
-        drop((publisher, cluster));
-        let _ = clusters.remove_supervised(&state.name);
-    }
-}
-
-/// Accepts connections and serves each on its own thread. Only our own user is served.
-fn accept_loop(
-    listener: &UnixListener,
-    jobs: &Sender<Job>,
-    last_status: &Arc<Mutex<ClusterStatus>>,
-) {
-    loop {
-        let Ok((stream, _)) = listener.accept() else {
-            // Probably out of file descriptors: retry later.
-            thread::sleep(POLL_INTERVAL);
-            continue;
-        };
-        let (jobs, last_status) = (jobs.clone(), Arc::clone(last_status));
-        let talk = move || drop(serve_connection(&stream, &jobs, &last_status));
-        // If no thread can be spawned, the peer sees the connection closed.
-        let _ = Builder::new().name("command".into()).spawn(talk);
-    }
-}
-
-fn serve_connection(
-    stream: &UnixStream,
-    jobs: &Sender<Job>,
-    last_status: &Mutex<ClusterStatus>,
-) -> std::io::Result<()> {
-    let send = |reply: &Response| {
-        let mut line = serde_json::to_vec(reply).expect("an answer is JSON");
-        line.push(b'\n');
-        let mut out = stream;
-        out.write_all(&line)
-    };
-    if !socket::is_same_user(stream) {
-        return send(&Response::Refused(
-            "the cluster belongs to another user".into(),
-        ));
-    }
-    let mut lines = BufReader::new(stream);
-    loop {
-        let mut line = Vec::new();
-        if (&mut lines)
-            .take(MAX_LINE_BYTES)
-            .read_until(b'\n', &mut line)?
-            == 0
-        {
-            return Ok(());
-        }
-        let request: Request = match serde_json::from_slice(&line) {
-            Ok(request) => request,
-            Err(error) => {
-                let reason =
-                    format!("the cluster's supervisor runs another version of paxosctl ({error})");
-                return send(&Response::Refused(reason));
+        self.waits.retain_mut(|(check, deadline, responder)| {
+            let view = system.view();
+            let mut missing = self.faults.unfinished(&view);
+            if missing.is_empty() {
+                missing = system.unready(check, &view);
             }
-        };
-        let is_status = request == Request::Look;
-        let (reply, reply_rx) = channel();
-        if jobs
-            .send(Job {
-                request,
-                reply_to: reply,
-            })
-            .is_err()
-        {
-            return Ok(());
-        }
-        let reply = match is_status {
-            true => reply_rx
-                .recv_timeout(STATUS_TIMEOUT)
-                .or_else(|error| match error {
-                    RecvTimeoutError::Timeout => {
-                        let mut last_status = lock(last_status).clone();
-                        last_status.is_busy = true;
-                        Ok(Response::Seen(Box::new(last_status)))
+            let is_over = missing.is_empty() || monotonic() >= *deadline;
+            if is_over {
+                responder.send(Response::Missing(missing));
+            }
+            !is_over
+        });
+    }
+
+    fn handle(&mut self, request: Request, responder: Responder) {
+        let system = &mut self.supervised.system;
+        let refuse = |reason: String| Response::Refused(Failure::Cluster(reason));
+        match (request, system) {
+            (Request::Status, system) => {
+                responder.send(Response::Status(Box::new(ClusterStatus {
+                    faults: self.faults.in_force(),
+                    ..system.status()
+                })));
+            }
+            (Request::Inject(fault), system) => self.faults.inject(system, *fault, responder),
+            (Request::Heal(scope), system) => self.faults.heal(system, &scope, responder),
+            (Request::Resume { description, nodes }, system) => {
+                self.faults.resume(system, description, nodes, &responder);
+            }
+            (Request::AwaitReady { timeout }, _) => {
+                let deadline = monotonic().saturating_add(timeout);
+                (self.waits).push((ReadinessCheck::default(), deadline, responder));
+            }
+            (Request::Locate(query), system) => {
+                match system.backend().begin_probe(query.as_ref()) {
+                    Some(job) => self.probes.push((job, responder)),
+                    None => {
+                        let reason = query.map(|query| query.unknown()).unwrap_or_default();
+                        responder.send(Response::Located(Err(reason)));
                     }
-                    RecvTimeoutError::Disconnected => Err(()),
-                }),
-            false => reply_rx.recv().map_err(|_| ()),
-        };
-        match reply {
-            Ok(reply) => send(&reply)?,
-            // The cluster stopped meanwhile.
-            Err(()) => return Ok(()),
+                }
+            }
+            (Request::Watch { since, client }, SupervisedSystem::External(external)) => {
+                let data = external.dashboard_data(since, client);
+                responder.send(data.map_or_else(refuse, |data| Response::Dashboard(data.into())));
+            }
+            (Request::Enter { node }, SupervisedSystem::External(external)) => {
+                let entry = external.enter_info(&node);
+                responder.send(entry.map_or_else(refuse, |entry| Response::Entry(entry.into())));
+            }
+            (Request::Watch { .. } | Request::Enter { .. }, SupervisedSystem::Chat(_)) => {
+                responder.send(refuse("the chat does not support this request".into()));
+            }
+            (Request::Stop, _) => unreachable!("it ends the loop"),
         }
+    }
+
+    /// Stops the cluster, and removes its state file once nothing of it is left.
+    fn shut_down(mut self) {
+        self.faults.abandon(&mut self.supervised.system);
+        drop((self.waits, self.supervised.system));
+        let _ = (self.supervised.clusters).remove(&self.supervised.header.name);
     }
 }

@@ -27,7 +27,8 @@ pub const MODE_RULE: &str = "mode";
 const MODE_LETTERS: &str = "p, a, c, g, r, s (a delay in seconds) and d (dead)";
 
 /// A server's call delays, and whether it is dead. Its text form is `p:10::a:20::c:30`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(into = "String", try_from = "String")]
 pub struct Mode {
     /// Delays in input order, without duplicates.
     delays: Vec<(CallKind, Duration)>,
@@ -238,6 +239,20 @@ fn seconds(text: &str) -> Result<Duration, (String, String)> {
         ));
     }
     Ok(Duration::from_micros((number * 1e6).round() as u64))
+}
+
+impl TryFrom<String> for Mode {
+    type Error = <Mode as FromStr>::Err;
+
+    fn try_from(text: String) -> Result<Mode, Self::Error> {
+        text.parse()
+    }
+}
+
+impl From<Mode> for String {
+    fn from(mode: Mode) -> String {
+        mode.to_string()
+    }
 }
 
 impl fmt::Display for Mode {

@@ -109,16 +109,6 @@ impl ChatBackend {
         )
     }
 
-    /// Waits until a newly launched node is ready.
-    pub(super) fn await_started(&mut self, name: &str) -> Option<NodeChange> {
-        let (job, mut change) = (Job::Starting(name.to_owned(), monotonic()), None);
-        self.wait_until(Duration::MAX, |backend| {
-            change = backend.poll_job(job.clone());
-            change.is_some()
-        });
-        change
-    }
-
     /// Pauses the nodes, or resumes them.
     pub(super) fn set_paused(
         &mut self,

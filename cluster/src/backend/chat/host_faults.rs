@@ -1,6 +1,5 @@
 //! Disk and clock faults for the chat's servers: fault rules for running servers, and file changes for stopped ones.
 
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -13,23 +12,29 @@ use paxosctl_engine::under_test::{
 };
 use paxosctl_hosts::Disk;
 use paxosctl_node::io::{RealDisk, forget_unsynced};
-use paxosctl_tables::host::{HostFaultRule, HostFaults};
+use paxosctl_tables::host::HostFaultRule;
 
 use super::ChatBackend;
 use super::fault_rules::RuleUpdate;
-use super::log_snapshots::{lose_unsynced, roll_back};
+use super::log_snapshots::{lose_unsynced, roll_back, unless_missing};
 use super::node::Node;
 use crate::program::process::{MACHINE_FILE, NodeSpec, RuntimeError, replace_file};
-use crate::program::state::RunningCluster;
 
 impl ChatBackend {
-    /// Writes a server's disk and clock rules, if it ever had any.
+    /// Writes a server's disk and clock rules. If it never had any, removes those of an earlier cluster.
     pub(super) fn write_host_faults(&self, spec: &NodeSpec) -> Result<(), RuntimeError> {
+        let path = spec.dir.join(MACHINE_FILE);
         let Some(table) = self.host_faults.table(&spec.name) else {
-            return Ok(());
+            let removed = unless_missing(fs::remove_file(&path));
+            let doing = "remove";
+            return removed.map(drop).map_err(|source| RuntimeError::File {
+                doing,
+                path,
+                source,
+            });
         };
         let json = serde_json::to_vec(table).expect("a machine table is JSON");
-        replace_file(&spec.dir.join(MACHINE_FILE), &json)
+        replace_file(&path, &json)
     }
 
     /// Activates the rules on every server whose rules change.
@@ -64,15 +69,6 @@ impl ChatBackend {
         };
         changed.map_err(|error| change_failed(name, &dir, &error))
     }
-}
-
-/// Reads the active disk and clock rules of a running cluster.
-pub(super) fn read_host_faults(running: &RunningCluster) -> BTreeMap<String, HostFaults> {
-    let tables = running.nodes.iter().filter_map(|node| {
-        let text = fs::read(node.dir.join(MACHINE_FILE)).ok()?;
-        Some((node.name.clone(), serde_json::from_slice(&text).ok()?))
-    });
-    tables.collect()
 }
 
 impl ServerDisks for ChatBackend {

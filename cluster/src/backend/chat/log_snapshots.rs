@@ -80,16 +80,6 @@ impl ChatBackend {
     }
 }
 
-/// Whether the server in this directory has a snapshot of its WAL.
-pub fn has_copy(dir: &Path) -> bool {
-    dir.join(SNAPSHOT_DIR).is_dir()
-}
-
-/// Whether the server in this directory records its unsynced writes.
-pub fn notes_unsynced(dir: &Path) -> bool {
-    dir.join(UNSYNCED_FILE).is_file()
-}
-
 /// Discards unsynced writes from a server's WAL, as a power loss would. `None` if they were not recorded.
 pub(super) fn lose_unsynced(
     dir: &Path,
@@ -170,7 +160,7 @@ fn is_up_to_date(copy: &Metadata, file: &Path) -> bool {
     is_older().unwrap_or(false)
 }
 
-fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+pub(super) fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Ok(found) => Ok(Some(found)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

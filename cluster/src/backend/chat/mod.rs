@@ -13,18 +13,16 @@ mod reconfig;
 mod reconfig_retry;
 mod spec;
 mod start;
+mod supervised;
 
-pub use log_snapshots::{has_copy, notes_unsynced};
 pub use logs::on_disk as log_on_disk;
 pub use spec::{BALANCER, ClusterSpec};
 pub use start::StartError;
 
-use std::fs;
 use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 
-use nix::sys::signal::Signal;
 use paxosctl_engine::fault::MembersChange;
 use paxosctl_engine::plan::Load;
 use paxosctl_engine::record::{Circumstances, CpuWait};
@@ -36,7 +34,7 @@ use paxosctl_node::event::{Event, NodeEvent};
 use paxosctl_node::ids::Slot;
 use paxosctl_node::io::{ADDRESSES_FILE, ClientCommand, ServerAddresses, addresses_json};
 use paxosctl_node::wire::ClusterKey;
-use paxosctl_tables::link::{LinkRules, Rule};
+use paxosctl_tables::link::LinkRules;
 
 use crate::program::clock::monotonic;
 use crate::program::interrupt::Interrupt;
@@ -46,8 +44,8 @@ use crate::program::private_fs;
 use crate::program::process::cpu_wait::CpuMonitor;
 use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor, not_started};
 use crate::program::process::{
-    EVENTS_FILE, FileWatcher, LINKS_FILE, Leftover, NodeSpec, Process, RELEASED_FILE, Runtime,
-    RuntimeError, STDERR_FILE, Tail, last_lines, replace_file, tear_down,
+    EVENTS_FILE, FileWatcher, LINKS_FILE, Leftover, NodeSpec, Process, Runtime, RuntimeError,
+    STDERR_FILE, Tail, last_lines, replace_file, tear_down,
 };
 use node::Node;
 use reconfig::PendingChange;
@@ -59,12 +57,8 @@ const LAST_LINES: usize = 20;
 /// Polling interval for processes while no event arrives. The kernel reports a child's exit only by SIGCHLD, which
 /// would have to be shared with the rest of the process.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Time allowed for a node to confirm that it will outlive us.
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A running cluster of processes. Dropping it stops all of them.
-///
-/// It must stay on the thread that created it: nodes die with the thread that spawned them.
 #[derive(Debug)]
 pub struct ChatBackend {
     spec: ClusterSpec,
@@ -96,9 +90,8 @@ pub struct ChatBackend {
     packets: LinkCounters,
     host_faults: HostFaultTables,
     unreadable: Option<String>,
-    cpu: CpuMonitor,
-    /// Whether the processes outlive us.
-    released: bool,
+    /// `None` for a long-lived cluster, which has no verdict.
+    cpu: Option<CpuMonitor>,
 }
 
 /// A cluster's processes, and their ports, which stay reserved as long as this lives. Dropping it stops nothing.
@@ -128,11 +121,6 @@ impl ChatBackend {
         self.key
     }
 
-    /// Number of servers that the cluster was formed with.
-    pub fn formed_with(&self) -> u16 {
-        self.spec.servers
-    }
-
     /// Every node, its address if it listens, and its process.
     pub fn processes(&self) -> impl Iterator<Item = (&NodeSpec, Option<SocketAddr>, &Process)> {
         self.nodes.iter().map(|node| {
@@ -150,11 +138,6 @@ impl ChatBackend {
         }
     }
 
-    /// Whether any node still runs.
-    pub fn any_running(&mut self) -> bool {
-        self.nodes.iter_mut().any(|node| !node.is_down())
-    }
-
     /// Stops every process, and returns when all are gone.
     ///
     /// # Errors
@@ -164,65 +147,12 @@ impl ChatBackend {
         tear_down(&mut processes)
     }
 
-    /// Lets the balancer and the servers outlive us, and stops the clients. Afterwards, dropping this stops nothing.
-    ///
-    /// # Errors
-    /// A node did not confirm. Everything is then stopped, as without this call.
-    pub fn release(mut self) -> Result<(), BackendError> {
-        let (stay, leave): (Vec<Node>, Vec<Node>) = self
-            .nodes
-            .drain(..)
-            .partition(|node| !node.spec.takes_commands);
-        self.nodes = stay;
-        let mut clients: Vec<Process> = leave.into_iter().map(|node| node.process).collect();
-        // A client that could not be stopped still dies with us.
-        let _ = tear_down(&mut clients);
-        self.detach(|_| true)?;
-        self.released = true;
-        Ok(())
-    }
-
-    /// Lets the nodes that were restarted in an adopted cluster outlive us. A node that is not ready yet dies with us.
-    ///
-    /// # Errors
-    /// A node did not confirm, and will die with us.
-    pub fn release_started(&mut self) -> Result<(), BackendError> {
-        self.detach(|node| node.process.is_child() && node.is_ready())
-    }
-
-    /// Asks nodes to outlive us, and waits for their confirmation.
-    fn detach(&mut self, filter: impl Fn(&Node) -> bool) -> Result<(), BackendError> {
-        let mut tied: Vec<&mut Node> = self.nodes.iter_mut().filter(|node| filter(node)).collect();
-        for node in &mut tied {
-            node.process.signal(Signal::SIGUSR2)?;
-        }
-        let deadline = monotonic() + RELEASE_TIMEOUT;
-        let is_free = |node: &mut Node| {
-            node.is_down()
-                || fs::read_to_string(node.spec.dir.join(RELEASED_FILE))
-                    .is_ok_and(|pid| pid == node.process.pid().to_string())
-        };
-        loop {
-            tied.retain_mut(|node| !is_free(node));
-            let Some(node) = tied.first() else {
-                return Ok(());
-            };
-            if monotonic() >= deadline {
-                let stderr = last_lines(&node.spec.dir.join(STDERR_FILE), 1);
-                let detail = stderr.first().map(|line| format!("; last output: {line}"));
-                return Err(BackendError(format!(
-                    "{} did not confirm that it has detached{}",
-                    node.name(),
-                    detail.unwrap_or_default()
-                )));
-            }
-            std::thread::sleep(FAST_POLL_INTERVAL);
-        }
-    }
-
     fn sample_cpu(&mut self) {
         let roots: Vec<u32> = self.nodes.iter().map(|node| node.process.pid()).collect();
-        self.cpu.sample(self.now(), &roots, None);
+        let now = self.now();
+        if let Some(cpu) = &mut self.cpu {
+            cpu.sample(now, &roots, None);
+        }
     }
 
     fn address_of(&self, name: &str) -> Option<SocketAddr> {
@@ -408,11 +338,6 @@ impl ChatBackend {
         let spec = self.spec.load_node(name, load, &self.ports);
         self.join(spec);
     }
-
-    /// Records link rules that all nodes already have.
-    pub fn assume_links(&mut self, rules: Vec<Rule>) {
-        self.links.rules = rules;
-    }
 }
 
 impl ProcessMonitor for ChatBackend {
@@ -536,7 +461,7 @@ impl Backend for ChatBackend {
                 event.at_us = event.at_us.saturating_sub(ready_us);
             }
         }
-        if self.cpu.is_due() {
+        if self.cpu.as_ref().is_some_and(CpuMonitor::is_due) {
             self.sample_cpu();
         }
         observations
@@ -545,13 +470,13 @@ impl Backend for ChatBackend {
     fn circumstances(&mut self) -> Circumstances {
         self.sample_cpu();
         Circumstances {
-            cpu_waits: self.cpu.waits().to_vec(),
+            cpu_waits: self.cpu_waits().to_vec(),
             ..Circumstances::default()
         }
     }
 
     fn cpu_waits(&self) -> &[CpuWait] {
-        self.cpu.waits()
+        self.cpu.as_ref().map_or(&[], CpuMonitor::waits)
     }
 
     fn awaits(&self) -> Option<String> {
@@ -577,9 +502,6 @@ impl Backend for ChatBackend {
 
 impl Drop for ChatBackend {
     fn drop(&mut self) {
-        if self.released {
-            return;
-        }
         if let Err(leftovers) = self.tear_down() {
             for leftover in leftovers {
                 crate::program::output::note(&format!("warning: {leftover}"));

@@ -52,19 +52,6 @@ impl Node {
         }
     }
 
-    /// A node that another command started, and that finished its startup long ago.
-    pub fn adopted(spec: NodeSpec, process: Process) -> Node {
-        let mut node = Node::new(spec, process);
-        node.ending = ExpectedExit::Asked;
-        node.reported = ReportedState {
-            pid: Some(node.process.own_pid()),
-            ready: true,
-            joined: true,
-            ..ReportedState::default()
-        };
-        node
-    }
-
     pub fn name(&self) -> &str {
         &self.spec.name
     }

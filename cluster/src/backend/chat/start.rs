@@ -12,9 +12,6 @@ use paxosctl_tables::link::LinkRules;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-use super::host_faults::read_host_faults;
-use super::log_snapshots::{has_copy, notes_unsynced};
-use super::node::Node;
 use super::preflight::{self, PreflightError};
 use super::{ChatBackend, Incoming, spec::ClusterSpec};
 use crate::program::backend::common::output_timestamps::record_run_start;
@@ -24,11 +21,8 @@ use crate::program::interrupt::Interrupt;
 use crate::program::link_counters::LinkCounters;
 use crate::program::ports::{PortError, Ports};
 use crate::program::process::wait::ProcessMonitor;
-use crate::program::process::{
-    DIE_WITH_PARENT, EVENTS_FILE, FileWatcher, NodeSpec, Process, Runtime, RuntimeError,
-    STDERR_FILE, Tail, last_lines,
-};
-use crate::program::state::{RunningCluster, SecretError, load_or_create_secret};
+use crate::program::process::{FileWatcher, Runtime, RuntimeError, STDERR_FILE, Tail, last_lines};
+use crate::program::state::{SecretError, load_or_create_secret};
 
 /// Time allowed for the balancer and the servers to become ready, and then for each client to join.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -124,53 +118,6 @@ impl ChatBackend {
         }
     }
 
-    /// Attaches to a cluster that another command started, which keeps running when this is dropped. Nodes that are
-    /// down can be restarted. `links` are the cluster's active link rules.
-    ///
-    /// # Errors
-    /// The nodes cannot be watched.
-    pub fn adopt(
-        running: &RunningCluster,
-        key: ClusterKey,
-        links: LinkRules,
-        interrupt: Interrupt,
-    ) -> Result<ChatBackend, StartError> {
-        let addresses = running.server_addresses();
-        let spec = ClusterSpec {
-            members: addresses.keys().copied().collect(),
-            keeps_copies: running.nodes.iter().any(|node| has_copy(&node.dir)),
-            notes_unsynced: running.nodes.iter().any(|node| notes_unsynced(&node.dir)),
-            ..ClusterSpec::new(running.formed_with(), running.nodes_dir(), key.id, 0)
-        };
-        let ports = Ports::from_running(running.balancer, Vec::new());
-        let mut target = ChatBackend::new(spec, key, Runtime::local()?, interrupt, ports)?;
-        target.released = true;
-        target.addresses = addresses;
-        target.links = links;
-        target.host_faults = HostFaultTables::from_tables(read_host_faults(running));
-        target.ready = Some(monotonic());
-        for node in &running.nodes {
-            let events = node.dir.join(EVENTS_FILE);
-            let tail = Tail::from_end(&events).map_err(StartError::Watch)?;
-            let follow = target.watcher.follow(node.name.clone(), tail, &events);
-            follow.map_err(StartError::Watch)?;
-            let process = Process::from_identity(&node.name, node.identity);
-            // A restarted node is tied to us until it is recorded and released: an untracked process must not outlive
-            // us.
-            let mut arguments = node.arguments.clone();
-            arguments.push(DIE_WITH_PARENT.into());
-            arguments.push(std::process::id().to_string().into());
-            let spec = NodeSpec {
-                name: node.name.clone(),
-                arguments,
-                dir: node.dir.clone(),
-                takes_commands: false,
-            };
-            target.nodes.push(Node::adopted(spec, process));
-        }
-        Ok(target)
-    }
-
     fn new(
         spec: ClusterSpec,
         key: ClusterKey,
@@ -186,7 +133,7 @@ impl ChatBackend {
         .map_err(StartError::Watch)?;
         let addresses = ports.addresses(&spec.members);
         Ok(ChatBackend {
-            cpu: Default::default(),
+            cpu: Some(Default::default()),
             spec,
             key,
             runtime,
@@ -208,7 +155,6 @@ impl ChatBackend {
             packets: LinkCounters::default(),
             host_faults: HostFaultTables::default(),
             unreadable: None,
-            released: false,
         })
     }
 

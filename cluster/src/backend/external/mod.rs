@@ -68,6 +68,7 @@ pub use image::{check_pinned, pin_images};
 pub(crate) use node_map::{OWN_SERVER, is_layer};
 pub use node_map::{remove_data, restore_data};
 pub(crate) use published_ports::{PublishRequest, PublishTarget};
+pub use restart_wait::ReadinessCheck;
 pub use smoke_test::SmokeCluster;
 pub use start::{InitialData, StartError};
 pub use startup_progress::still_waiting;

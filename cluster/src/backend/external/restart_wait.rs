@@ -1,17 +1,65 @@
 //! Tracks restarted servers until their readiness probes pass.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
 
 use paxosctl_engine::name::server_of;
+use paxosctl_engine::schedule::ClusterView;
 use paxosctl_engine::under_test::{Observation, Readiness};
+use paxosctl_text::message;
 
 use super::ExternalBackend;
 use super::readiness::Prober;
-use crate::program::clock::monotonic;
-use crate::program::process::wait::ProcessMonitor;
 
-/// Polling interval while a manual command waits for a server.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Repeats the readiness probes of a long-lived cluster.
+#[derive(Debug, Default)]
+pub struct ReadinessCheck {
+    /// By server index, with the server's number of restarts when the probe began.
+    probes: BTreeMap<usize, (u64, Prober)>,
+}
+
+impl ReadinessCheck {
+    /// Advances the probes, and returns the conditions that are not met. Nodes that are down or paused are exempt.
+    pub fn poll(&mut self, system: &mut ExternalBackend, view: &ClusterView) -> Vec<String> {
+        let absent = view.down.union(&view.paused).map(|node| server_of(node));
+        let absent: Vec<&str> = absent.collect();
+        let mut missing = Vec::new();
+        for (index, server) in system.servers.iter_mut().enumerate() {
+            if absent.contains(&server.name.as_str()) {
+                continue;
+            }
+            let known = self.probes.remove(&index);
+            let mut probe = match known {
+                Some((restarts, probe)) if restarts == server.restarts => probe,
+                _ if absent.is_empty() => Prober::new(server),
+                _ => Prober::single_server(server, &system.map),
+            };
+            if !probe.poll(server, &system.map) || system.restarting.contains_key(&index) {
+                let reason = message(&probe.last);
+                let reason = if reason.is_empty() {
+                    "it is starting"
+                } else {
+                    &reason
+                };
+                missing.push(format!("{} is not ready: {reason}", server.name));
+            }
+            self.probes.insert(index, (server.restarts, probe));
+        }
+        for sidecar in system
+            .sidecars
+            .iter()
+            .filter(|sidecar| sidecar.is_recovering())
+        {
+            if !absent.contains(&sidecar.server.name.as_str()) {
+                missing.push(format!("{} is not ready", sidecar.server.name));
+            }
+        }
+        // A system need not replace a leader that is still down or paused.
+        if absent.is_empty() && system.leader_tracker.is_some() && system.leader().is_none() {
+            missing.push("there is no leader".into());
+        }
+        missing
+    }
+}
 
 impl ExternalBackend {
     /// Starts probing a server whose programs were restarted.
@@ -70,21 +118,13 @@ impl ExternalBackend {
         serves.then(|| leader.clone())
     }
 
-    /// Waits until the restarted servers are ready. Returns those that are not by the timeout, each with the reason.
-    pub fn await_ready(&mut self, started: &[String], timeout: Duration) -> Vec<(String, String)> {
-        let is_meant = |name: &str| started.iter().any(|node| server_of(node) == name);
-        let deadline = monotonic() + timeout;
-        loop {
-            let late = self.restarting.iter();
-            let late = late.map(|(&index, probe)| (&self.servers[index].name, &probe.last));
-            let late: Vec<(String, String)> = late
-                .filter(|(name, _)| is_meant(name))
-                .map(|(name, last)| (name.clone(), last.clone()))
-                .collect();
-            if late.is_empty() || monotonic() >= deadline {
-                return late;
-            }
-            self.wait(POLL_INTERVAL);
-        }
+    /// The servers among these nodes that were restarted and are not ready yet, each with the reason.
+    pub fn starting(&self, nodes: &[String]) -> Vec<(String, String)> {
+        let probes = self.restarting.iter();
+        let probes = probes.map(|(&index, probe)| (&self.servers[index].name, &probe.last));
+        probes
+            .filter(|(name, _)| nodes.iter().any(|node| server_of(node) == *name))
+            .map(|(name, last)| (name.clone(), last.clone()))
+            .collect()
     }
 }

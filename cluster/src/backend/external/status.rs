@@ -23,10 +23,8 @@ pub struct SystemStatus {
     pub leader: Option<String>,
     pub servers: Vec<ServerStatus>,
     /// Whether the servers have simulated disks.
-    #[serde(default)]
     pub has_disks: bool,
     /// Whether the disks were copied once all servers were ready, for rollbacks.
-    #[serde(default)]
     pub has_copies: bool,
 }
 
@@ -37,14 +35,14 @@ pub struct ServerStatus {
     pub address: String,
     pub paused: bool,
     /// Whether the server was restarted and is not ready yet.
-    #[serde(default)]
     pub is_starting: bool,
+    /// Whether the server was told to exit, and is yet to.
+    pub is_stopping: bool,
     /// Time since the last start, in milliseconds.
     pub up_ms: u64,
     /// Number of restarts.
     pub restarts: u64,
     /// Offset of the server's clock from the machine's, in microseconds.
-    #[serde(default)]
     pub clock_ahead_us: i64,
     pub processes: Vec<ProcessStatus>,
 }
@@ -62,7 +60,6 @@ pub struct ProcessStatus {
 
 /// A server or a sidecar, with its Compose service.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct NodeSummary {
     /// `s1`, or a sidecar's name.
     pub name: String,
@@ -85,7 +82,6 @@ pub struct EnterInfo {
     /// `PATH` and the description's variables.
     pub env: Vec<(OsString, OsString)>,
     /// Working directory and environment in the node's image, if it has one.
-    #[serde(default)]
     pub image: Option<(PathBuf, Vec<(OsString, OsString)>)>,
 }
 
@@ -117,6 +113,7 @@ impl ExternalBackend {
             address: (self.map.node(&server.name)).map_or_else(String::new, |node| node.ip.clone()),
             paused: server.sandbox.is_paused(),
             is_starting: self.restarting.contains_key(&index),
+            is_stopping: server.sandbox.is_stopping(),
             up_ms: now.saturating_sub(server.started_at).as_millis() as u64,
             restarts: server.restarts,
             clock_ahead_us: server.clock.ahead_us(),

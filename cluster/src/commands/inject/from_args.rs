@@ -24,7 +24,7 @@ impl InjectRequest {
                 options: Some(options.collect()).filter(|options: &Vec<_>| !options.is_empty()),
             },
             duration: args.duration,
-            cluster: args.on.cluster,
+            options: args.options,
             clusters,
         }
     }

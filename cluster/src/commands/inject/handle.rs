@@ -1,203 +1,98 @@
-//! A command's locked handle on a running cluster: its active manual faults, and the means to inject more.
+//! A command's connection to a running cluster, with the means to parse a fault and to resolve its target.
 
 mod chat;
-mod external;
 
 use paxosctl_engine::fault::{NodeSelector, SelectorKind};
-use paxosctl_engine::history::micros;
+use paxosctl_engine::name::server_of;
 use paxosctl_engine::plan::{self, Fault, FaultContext, PlanError};
 use paxosctl_engine::schedule::{
     ClusterView, ResolveError, ResolvedTarget, injection_rng, resolve_in,
 };
-use paxosctl_engine::under_test::{Action, NodeChange, ServerQuery};
+use paxosctl_engine::under_test::ServerQuery;
 use paxosctl_tables::ServerId;
 
 use super::super::services::ServiceNames;
-use super::disks::DiskSupport;
-use crate::program::cli::quoting_hint;
-use crate::program::clock::monotonic;
+use crate::program::cli::{ClusterArg, quoting_hint};
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
-use crate::program::process::Identity;
-use crate::program::state::{
-    ActiveFaults, AnyCluster, Clusters, FaultRecord, Lock, RawFault, RecordHeader,
-};
-pub(super) use chat::ChatControl;
-use external::ExternalControl;
+use crate::program::membership::ServerEndpoints;
+use crate::program::state::{AnyCluster, Clusters, RawFault, RecordHeader, RunningCluster};
+use crate::program::supervisor::{ClusterStatus, Connection, Report, Request, Response};
 
-/// Handle on a running cluster. The cluster's lock is held until it is dropped.
-pub(super) struct ClusterHandle<'a> {
-    clusters: &'a Clusters,
-    pub name: String,
-    pub in_force: ActiveFaults,
-    control: ClusterControl,
+pub(super) struct ClusterHandle {
+    pub cluster: AnyCluster,
+    pub supervisor: Connection,
     pub beginning: RecordHeader,
-    _lock: Lock,
+    /// As of the last query.
+    pub status: ClusterStatus,
 }
 
-/// Backend-specific executor of actions.
-enum ClusterControl {
-    Chat(Box<ChatControl>),
-    External(Box<ExternalControl>),
-}
-
-/// Start and end time of one step, for its record.
-pub(super) struct ActionTimes {
-    pub at_us: u64,
-    pub done_us: u64,
-}
-
-impl<'a> ClusterHandle<'a> {
+impl ClusterHandle {
     /// # Errors
-    /// No such cluster is running, or another command holds its lock.
+    /// No such cluster is running.
     pub fn open(
-        clusters: &'a Clusters,
-        name: Option<&str>,
+        clusters: &Clusters,
+        on: &ClusterArg,
         interrupt: &Interrupt,
-    ) -> Result<ClusterHandle<'a>, Failure> {
-        let hint = "`--cluster NAME`";
-        let Some(picked) = clusters.pick(name, hint)? else {
+    ) -> Result<ClusterHandle, Failure> {
+        let Some(cluster) = clusters.open(on.cluster.as_deref(), "`--cluster NAME`")? else {
             return Err(Failure::Cluster(
                 "no such cluster is running in this directory; `paxosctl up PLAN -d` starts one"
                     .into(),
             ));
         };
-        let name = picked.name();
-        let lock = clusters.lock_waiting(name)?;
-        let (control, in_force, beginning) = match clusters.any(name)? {
-            None => {
-                return Err(Failure::Cluster(format!(
-                    "the cluster `{name}` was stopped by another command"
-                )));
-            }
-            Some(AnyCluster::Chat(cluster)) => {
-                let in_force = clusters.load_active_faults(name)?;
-                let beginning = record_header(clusters, name, || RecordHeader::now(&cluster))?;
-                let chat = ChatControl::open(clusters, *cluster, &in_force, interrupt)?;
-                (ClusterControl::Chat(Box::new(chat)), in_force, beginning)
-            }
-            Some(AnyCluster::Kept(cluster)) => {
-                let (external, in_force) = ExternalControl::open(clusters, &cluster, interrupt)?;
-                let Some((beginning, _)) = clusters.fault_records(name)? else {
-                    return Err(Failure::Cluster(format!(
-                        "the fault log of the cluster `{name}` was deleted; restart the cluster with \
-                         `paxosctl down {name}` and `paxosctl up`"
-                    )));
-                };
-                (
-                    ClusterControl::External(Box::new(external)),
-                    in_force,
-                    beginning,
-                )
-            }
+        let mut supervisor = Connection::open(clusters, &cluster, interrupt)?;
+        let name = cluster.name();
+        let Some(beginning) = clusters.fault_header(name)? else {
+            return Err(Failure::Cluster(format!(
+                "the fault log of the cluster `{name}` was deleted; restart the cluster with \
+                 `paxosctl down {name}` and `paxosctl up`"
+            )));
         };
         Ok(ClusterHandle {
-            clusters,
-            name: name.to_owned(),
-            in_force,
-            control,
+            status: supervisor.status()?,
+            cluster,
+            supervisor,
             beginning,
-            _lock: lock,
         })
     }
 
+    /// Accepts a server, one of its processes such as `s1/redis`, a sidecar, or the balancer.
     pub fn has_node(&self, name: &str) -> bool {
-        match &self.control {
-            ClusterControl::Chat(chat) => chat.has_node(name),
-            ClusterControl::External(external) => external.has_node(name),
-        }
+        let view = &self.status.view;
+        let mut nodes = view.servers.iter().chain(&view.others);
+        nodes.any(|node| node == server_of(name))
     }
 
-    /// PID of the foreground `up`, if the nodes exit with that process and a node started from here would not.
-    pub fn foreground(&self) -> Option<u32> {
-        match &self.control {
-            ClusterControl::Chat(chat) => chat.foreground(),
-            ClusterControl::External(_) => None,
-        }
+    pub fn is_chat(&self) -> bool {
+        matches!(self.cluster, AnyCluster::Chat(_))
     }
 
     /// # Errors
-    /// The cluster runs in the foreground: its nodes exit with that process, but a node started from here would not.
-    pub fn refuse_foreground(&self) -> Result<(), Failure> {
-        match self.foreground() {
-            None => Ok(()),
-            Some(pid) => Err(Failure::Usage(format!(
-                "the cluster `{}` runs in the foreground (pid {pid}); nodes of the Paxos chat can be \
-                 restarted only after `paxosctl up -d` or `paxosctl up --watch`",
-                self.name
+    /// The cluster is another system.
+    pub fn chat(&self) -> Result<&RunningCluster, Failure> {
+        match &self.cluster {
+            AnyCluster::Chat(chat) => Ok(chat),
+            AnyCluster::Kept(cluster) => Err(Failure::Usage(format!(
+                "the cluster `{}` runs an external system; only the Paxos chat supports membership changes",
+                cluster.name
             ))),
         }
     }
 
-    /// The chat, for membership changes.
+    /// Endpoints for querying the chat's servers, except those that are down or paused.
     ///
     /// # Errors
-    /// The cluster is another system.
-    pub fn chat(&mut self) -> Result<&mut ChatControl, Failure> {
-        match &mut self.control {
-            ClusterControl::Chat(chat) => Ok(chat),
-            ClusterControl::External(_) => Err(not_a_chat(&self.name)),
-        }
-    }
-
-    /// Releases the lock for other commands, and returns the chat for further monitoring.
-    ///
-    /// # Errors
-    /// The cluster is another system.
-    pub fn unlock(self) -> Result<Box<ChatControl>, Failure> {
-        match self.control {
-            ClusterControl::Chat(chat) => Ok(chat),
-            ClusterControl::External(_) => Err(not_a_chat(&self.name)),
-        }
-    }
-
-    /// Starts a server that is to join, unless it is already running.
-    ///
-    /// # Errors
-    /// The server does not start.
-    pub fn start_joining_server(&mut self, server: ServerId) -> Result<(), Failure> {
-        let clusters = self.clusters;
-        let started = self.chat()?.start_joining_server(server);
-        // Record the member, so that a restart of the cluster includes it.
-        clusters.record_member(&self.name, server, true)?;
-        let unreleased = self.chat()?.save_processes(clusters)?;
-        started.and(unreleased.map_or(Ok(()), Err))
-    }
-
-    /// Terminates a server and moves its log aside.
-    ///
-    /// # Errors
-    /// The server does not exit, or its directory cannot be changed.
-    pub fn wipe_disk(&mut self, server: ServerId) -> Result<(), Failure> {
-        self.chat()?.wipe_disk(server)
-    }
-
-    /// Terminates a removed server and moves its directory aside.
-    ///
-    /// # Errors
-    /// The server does not exit, or a file cannot be changed.
-    pub fn retire_server(&mut self, server: ServerId) -> Result<(), Failure> {
-        let clusters = self.clusters;
-        clusters.record_member(&self.name, server, false)?;
-        self.chat()?.retire_server(clusters, server)
-    }
-
-    /// The supervisor process with which the whole cluster exits, if there is one.
-    pub fn supervisor(&self) -> Option<Identity> {
-        match &self.control {
-            ClusterControl::Chat(_) => None,
-            ClusterControl::External(external) => Some(external.supervisor),
-        }
-    }
-
-    /// The disk faults that the servers' storage supports.
-    pub fn disks(&self) -> DiskSupport {
-        match &self.control {
-            ClusterControl::Chat(chat) => DiskSupport::ChatWal {
-                can_roll_back: chat.can_roll_back(),
-            },
-            ClusterControl::External(external) => external.disks,
-        }
+    /// The cluster is another system, or has stopped.
+    pub fn endpoints(&mut self) -> Result<ServerEndpoints, Failure> {
+        self.status = self.supervisor.status()?;
+        let absent = self.status.view.paused.union(&self.status.view.down);
+        Ok(ServerEndpoints {
+            key: self.chat()?.key()?,
+            hosts: None,
+            places: self.status.addresses.clone(),
+            paused: absent.filter_map(|node| node.parse().ok()).collect(),
+        })
     }
 
     /// Queries the current state of the cluster.
@@ -205,32 +100,13 @@ impl<'a> ClusterHandle<'a> {
     /// # Errors
     /// The cluster has stopped.
     pub fn view(&mut self) -> Result<ClusterView, Failure> {
-        let view = match &mut self.control {
-            ClusterControl::Chat(chat) => chat.view(),
-            ClusterControl::External(external) => external.view()?,
-        };
-        if self.in_force.track_crashes(&view.down) {
-            // A one-shot rule must be gone before the crashed servers restart.
-            let rules = self.in_force.disk_rules();
-            self.apply([Action::Machine { rules }])?;
+        if !self.is_chat() {
+            self.status = self.supervisor.status()?;
+            return Ok(self.status.view.clone());
         }
-        Ok(view)
-    }
-
-    /// Adds the information that only this fault's selector needs.
-    ///
-    /// # Errors
-    /// The cluster has stopped.
-    pub fn view_for(
-        &mut self,
-        fault: &Fault,
-        mut view: ClusterView,
-    ) -> Result<ClusterView, Failure> {
-        if let ClusterControl::External(external) = &mut self.control
-            && fault.spec.selects(&NodeSelector::Ahead)
-        {
-            view.ahead = external.ahead()?;
-        }
+        let statuses = self.endpoints()?.statuses();
+        let mut view = self.status.view.clone();
+        chat::complete_view(&mut view, &statuses);
         Ok(view)
     }
 
@@ -244,18 +120,40 @@ impl<'a> ClusterHandle<'a> {
         view: &ClusterView,
         seed: u64,
     ) -> Result<Result<ResolvedTarget, ResolveError>, Failure> {
+        let mut view = view.clone();
+        if fault.spec.selects(&NodeSelector::Ahead) {
+            view.ahead = self.locate(None)?.ok();
+        }
         let layout = self.beginning.system().layout(self.beginning.servers);
         let mut failure = None;
-        let mut locate = |query: &ServerQuery| match &mut self.control {
-            ClusterControl::Chat(_) => Err(query.unknown()),
-            ClusterControl::External(external) => external.locate(query).unwrap_or_else(|error| {
+        let mut locate = |query: &ServerQuery| {
+            self.locate(Some(query.clone())).unwrap_or_else(|error| {
                 failure = Some(error);
                 Err(query.unknown())
-            }),
+            })
         };
         let mut rng = injection_rng(seed, &fault.id, 1);
-        let resolved = resolve_in(&fault.spec, view, &layout, &mut locate, &mut rng);
+        let resolved = resolve_in(&fault.spec, &view, &layout, &mut locate, &mut rng);
         failure.map_or(Ok(resolved), Err)
+    }
+
+    /// The server that the system's probes name, or the reason that they name none.
+    fn locate(&mut self, query: Option<ServerQuery>) -> Result<Result<String, String>, Failure> {
+        match self.supervisor.request(&Request::Locate(query))? {
+            Response::Located(server) => Ok(server),
+            _ => Err(self.supervisor.unexpected_response()),
+        }
+    }
+
+    /// Sends a request that heals, and waits for its end.
+    ///
+    /// # Errors
+    /// The supervisor refused, or the cluster has stopped.
+    pub fn report(&mut self, request: &Request) -> Result<Report, Failure> {
+        match self.supervisor.request(request)? {
+            Response::Done(report) => Ok(report),
+            _ => Err(self.supervisor.unexpected_response()),
+        }
     }
 
     /// Parses a command-line fault with the plan parser.
@@ -279,9 +177,9 @@ impl<'a> ClusterHandle<'a> {
         // Use the highest ID, not the count: some IDs may belong to removed servers.
         let servers = view.servers.iter().filter_map(|name| name.parse().ok());
         let servers = servers.map(|ServerId(number)| number).max().unwrap_or(0);
-        let context = match self.control {
-            ClusterControl::Chat(_) => FaultContext::ChatCluster,
-            ClusterControl::External(_) => FaultContext::ExternalCluster,
+        let context = match self.cluster {
+            AnyCluster::Chat(_) => FaultContext::ChatCluster,
+            AnyCluster::Kept(_) => FaultContext::ExternalCluster,
         };
         let system = self.beginning.system();
         plan::parse_fault_in(context, &text, system, servers, &view.clients).map_err(|errors| {
@@ -317,79 +215,11 @@ impl<'a> ClusterHandle<'a> {
         }
     }
 
-    /// The log of manual faults and their healing.
-    ///
-    /// # Errors
-    /// The log cannot be read.
-    pub fn records(&self) -> Result<Vec<FaultRecord>, Failure> {
-        let log = self.clusters.fault_records(&self.name)?;
-        Ok(log.map(|(_, records)| records).unwrap_or_default())
-    }
-
     /// Translates a Compose file's service names to server names.
     pub fn with_server_names(&self, raw: &str) -> String {
         let description = self.beginning.system().description();
         description.map_or_else(|| raw.to_owned(), |known| known.with_server_names(raw))
     }
-
-    /// Applies actions in order and returns all observed changes.
-    ///
-    /// # Errors
-    /// An action failed.
-    pub fn apply(
-        &mut self,
-        actions: impl IntoIterator<Item = Action>,
-    ) -> Result<(Vec<NodeChange>, ActionTimes), Failure> {
-        let at_us = self.now_us();
-        let mut changes = Vec::new();
-        let mut first_error = None;
-        for action in actions {
-            let applied = match &mut self.control {
-                ClusterControl::Chat(chat) => chat.apply(&action),
-                ClusterControl::External(external) => external.apply(action, &self.in_force),
-            };
-            match applied {
-                Ok(effect) => changes.extend(effect.changes),
-                Err(failure) => {
-                    first_error = Some(failure);
-                    break;
-                }
-            }
-        }
-        let done_us = self.now_us();
-        if let ClusterControl::Chat(chat) = &mut self.control {
-            let unreleased = chat.save_processes(self.clusters)?;
-            first_error = first_error.or(unreleased);
-        }
-        match first_error {
-            Some(failure) => Err(failure),
-            None => Ok((changes, ActionTimes { at_us, done_us })),
-        }
-    }
-
-    /// Saves the record of a step and the faults that are now active.
-    ///
-    /// # Errors
-    /// A file cannot be written, or the cluster has stopped.
-    pub fn save(&mut self, record: &FaultRecord) -> Result<(), Failure> {
-        match &mut self.control {
-            ClusterControl::Chat(_) => self
-                .clusters
-                .store_active_faults(&self.name, &self.in_force)?,
-            ClusterControl::External(external) => external.save_active_faults(&self.in_force)?,
-        }
-        self.clusters.append_fault_record(&self.name, record)
-    }
-
-    pub fn now_us(&self) -> u64 {
-        micros(monotonic()).saturating_sub(self.beginning.ready_us)
-    }
-}
-
-fn not_a_chat(name: &str) -> Failure {
-    Failure::Usage(format!(
-        "the cluster `{name}` runs an external system; only the Paxos chat supports membership changes"
-    ))
 }
 
 /// Formats an error without its position, which is meaningless in generated YAML.
@@ -400,19 +230,6 @@ fn format_plan_error(error: &PlanError) -> String {
     }
 }
 
-/// Returns the header of the fault record, with the time the cluster became ready. A deleted record is started anew.
-fn record_header(
-    clusters: &Clusters,
-    name: &str,
-    now: impl FnOnce() -> RecordHeader,
-) -> Result<RecordHeader, Failure> {
-    if let Some((beginning, _)) = clusters.fault_records(name)? {
-        return Ok(beginning);
-    }
-    let beginning = now();
-    clusters.begin_fault_records(&beginning)?;
-    Ok(beginning)
-}
 #[cfg(test)]
 mod tests {
     use paxosctl_engine::system::System;

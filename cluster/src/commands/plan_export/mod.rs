@@ -14,10 +14,11 @@ use names::ServerRenames;
 use paxosctl_engine::passwords::Passwords;
 use paxosctl_engine::plan;
 use paxosctl_engine::system::Description;
+use paxosctl_judge::OrderBy;
 
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::{note, print};
-use crate::program::state::Clusters;
+use crate::program::state::{Clusters, FaultRecord};
 
 /// Writes a plan of the faults injected since the cluster became ready. The cluster may be down by now.
 pub fn export(
@@ -26,11 +27,13 @@ pub fn export(
     output: Option<&Path>,
 ) -> Result<Exit, Failure> {
     let name = cluster.map_or_else(|| default_cluster(clusters), Ok)?;
-    let Some((header, records)) = clusters.fault_records(&name)? else {
+    let Some((header, mut records)) = clusters.fault_records(&name)? else {
         return Err(Failure::Usage(format!(
             "there is no record of a cluster `{name}`; `paxosctl up PLAN -d` starts one"
         )));
     };
+    // A step is logged when it ends, and steps overlap.
+    records.order_by(FaultRecord::at_us);
     let mut names = ServerRenames::initial(&header);
     let faults = faults::from_records(&records, &mut names);
     if faults.is_empty() {

@@ -12,8 +12,9 @@ use crate::program::backend::chat::BALANCER;
 use crate::program::exit::Failure;
 use crate::program::output::columns;
 use crate::program::process::{STDERR_FILE, last_lines};
-use crate::program::state::{Clusters, RunningCluster, RunningNode};
+use crate::program::state::{RunningCluster, RunningNode};
 use crate::program::status_client::{ObserverError, StatusClient};
+use crate::program::supervisor::ClusterStatus;
 
 const STATUS_TIMEOUT: Duration = Duration::from_millis(1000);
 
@@ -31,30 +32,22 @@ enum NodeProbe {
 }
 
 pub(super) fn status_report(
-    clusters: &Clusters,
     cluster: &RunningCluster,
+    status: ClusterStatus,
 ) -> Result<StatusReport, Failure> {
-    clusters.require_visible(cluster)?;
     let key = cluster.key()?;
     let probe = probe_all(cluster, key);
     let nodes = cluster.nodes.iter().zip(&probe);
-    let mut notes: Vec<String> = nodes
+    let notes: Vec<String> = nodes
         .filter_map(|(node, probe)| remark(node, probe, key))
         .collect();
-    if probe.iter().all(|probe| matches!(probe, NodeProbe::Down)) {
-        let name = &cluster.name;
-        notes.push(format!(
-            "every process has exited; `paxosctl down {name}` cleans up, `paxosctl up` starts \
-             it again"
-        ));
-    }
     Ok(StatusReport {
         system: None,
         table: table(&cluster.nodes, &probe),
         nodes: (cluster.nodes.iter().zip(&probe))
             .map(|(node, probe)| node_json(node, probe))
             .collect(),
-        in_force: clusters.load_active_faults(&cluster.name)?,
+        faults: status.faults,
         hits_header: "MESSAGES AFFECTED",
         hits: hits(&probe),
         notes,
@@ -239,14 +232,13 @@ mod tests {
     use super::super::link_fault_table;
     use super::*;
     use crate::program::process::Identity;
-    use crate::program::state::{ActiveFaults, ActiveLinkFault};
+    use crate::program::supervisor::ManualFault;
 
     fn node(name: &str) -> RunningNode {
         RunningNode {
             name: name.into(),
             address: "127.0.0.1:7001".parse().ok(),
             dir: "nodes".into(),
-            arguments: Vec::new(),
             identity: Identity {
                 pid: 77,
                 start_ticks: 1,
@@ -277,12 +269,9 @@ mod tests {
 
     #[test]
     fn active_faults_show_hit_counts() {
-        let mut in_force = ActiveFaults::default();
-        in_force.links.push(ActiveLinkFault {
-            fault: "h2".into(),
-            words: "drop s1->s2".into(),
-            rules: Vec::new(),
-        });
+        let mut fault = ManualFault::default();
+        fault.id = "h2".parse().expect("an id");
+        fault.description = "drop s1->s2".into();
         let mut probe = Vec::new();
         for (server, hits) in [(1, 3), (2, 4)] {
             let mut status = status(server);
@@ -294,7 +283,7 @@ mod tests {
             probe.push(NodeProbe::Server(Box::new(status)));
         }
         assert_eq!(
-            link_fault_table(&in_force, "MESSAGES AFFECTED", &hits(&probe)),
+            link_fault_table(&[&fault], "MESSAGES AFFECTED", &hits(&probe)),
             "NETWORK FAULT  DESCRIPTION  MESSAGES AFFECTED\nh2             drop s1->s2  7\n"
         );
     }

@@ -7,38 +7,21 @@ use super::super::services::ServiceNames;
 use super::StatusReport;
 use super::json::NodeJson;
 use crate::program::backend::external::{NodeSummary, ServerStatus};
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{columns, note, wide_columns};
+use crate::program::output::{columns, wide_columns};
 use crate::program::process::last_lines;
 use crate::program::state::{Clusters, SupervisedCluster};
-use crate::program::supervisor::{Connection, killed_message};
+use crate::program::supervisor::ClusterStatus;
 
 /// Smaller clock skew is not reported.
 const MIN_SKEW_US: i64 = 1000;
 
-/// Returns `None`, after printing a message, if the supervisor was killed.
 pub(super) fn status_report(
     clusters: &Clusters,
     cluster: &SupervisedCluster,
-) -> Result<Option<StatusReport>, Failure> {
-    clusters.require_supervised_visible(cluster)?;
-    let interrupt = Interrupt::install()?;
-    let supervisor = Connection::open(clusters, cluster, &interrupt);
-    let seen = match supervisor.and_then(|mut supervisor| supervisor.status()) {
-        Err(_) if !cluster.is_up() => {
-            note(&killed_message(&cluster.name, cluster.keeper.pid));
-            return Ok(None);
-        }
-        seen => seen?,
-    };
+    status: ClusterStatus,
+) -> StatusReport {
+    let (seen, faults) = (status.external, status.faults);
     let mut notes = Vec::new();
-    if seen.is_busy {
-        notes.push(
-            "another command is changing the cluster; this is the state before that change"
-                .to_owned(),
-        );
-    }
     if seen.status.has_leader && seen.status.leader.is_none() {
         notes.push("there is no leader".to_owned());
     }
@@ -51,9 +34,8 @@ pub(super) fn status_report(
             let Some(status) = &process.ended else {
                 continue;
             };
-            let down = &seen.in_force.down;
             let name = &process.name;
-            notes.push(match down.contains(name) || down.contains(&server.name) {
+            notes.push(match faults.iter().any(|fault| fault.keeps_down(name)) {
                 true => format!("{name} is down after a manual fault ({status})"),
                 false => format!("{name} exited unexpectedly: {}", sanitize(status)),
             });
@@ -89,15 +71,15 @@ pub(super) fn status_report(
             ..node
         })
         .collect();
-    Ok(Some(StatusReport {
+    StatusReport {
         system: Some(cluster.system.clone()),
         table: table(&nodes),
         nodes,
-        in_force: seen.in_force,
+        faults,
         hits_header: "PACKETS AFFECTED",
         hits: seen.hits,
         notes,
-    }))
+    }
 }
 
 /// One row per node. The columns of groups, services and published ports appear only if a node has one.
@@ -217,6 +199,7 @@ mod tests {
             address: "10.77.0.1".into(),
             paused: false,
             is_starting: false,
+            is_stopping: false,
             up_ms: 65_900,
             restarts: 2,
             clock_ahead_us: 0,

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::StatusReport;
-use crate::program::supervisor::PortMapping;
+use crate::program::supervisor::{FaultCategory, FaultId, PortMapping};
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct ClusterJson {
@@ -49,37 +49,37 @@ pub(super) struct PaxosJson {
     pub clients: Vec<String>,
 }
 
-/// An active network, disk or clock fault. Kills and pauses show in the nodes' states.
+/// A fault in force.
 #[derive(Debug, Serialize)]
 pub(super) struct FaultJson {
-    id: String,
-    /// `network`, or `host` for a disk or clock.
-    kind: &'static str,
+    id: FaultId,
+    kind: FaultCategory,
     description: String,
+    /// Empty for a network fault.
+    nodes: Vec<String>,
     /// The number of packets or messages that a network fault has affected.
     hits: Option<u64>,
 }
 
 impl ClusterJson {
     pub fn new(name: &str, plan: String, report: StatusReport) -> ClusterJson {
-        let network = report.in_force.links.into_iter().map(|fault| FaultJson {
-            hits: Some(report.hits.get(&fault.fault).copied().unwrap_or_default()),
-            id: fault.fault,
-            kind: "network",
-            description: fault.words,
-        });
-        let host = report.in_force.disks.into_iter().map(|fault| FaultJson {
-            id: fault.fault,
-            kind: "host",
-            description: fault.words,
-            hits: None,
+        let faults = report.faults.into_iter().map(|fault| {
+            let hits = report.hits.get(&fault.id.to_string()).copied();
+            FaultJson {
+                id: fault.id,
+                kind: fault.category,
+                nodes: fault.nodes(),
+                hits: (fault.category == FaultCategory::Network)
+                    .then_some(hits.unwrap_or_default()),
+                description: fault.description,
+            }
         });
         ClusterJson {
             cluster: Some(name.to_owned()),
             system: Some(report.system.unwrap_or_else(|| "chat".to_owned())),
             plan: Some(plan),
             nodes: report.nodes,
-            faults: network.chain(host).collect(),
+            faults: faults.collect(),
             notes: report.notes,
         }
     }

@@ -113,8 +113,7 @@ pub(super) fn series_dir(out: PathBuf, shard: Option<ShardArg>) -> PathBuf {
 /// Executes the runs, `jobs` at a time. Each is reported without interleaving, in command-line order; a series ends
 /// with a summary.
 pub fn run(request: &RunRequest) -> Result<Exit, Failure> {
-    let needs_supervisor = |run: &PlannedRun| run.written.system.needs_supervisor();
-    if request.keep != Keep::Never && request.runs.firsts.iter().any(needs_supervisor) {
+    if request.keep != Keep::Never {
         return run_detached(|handoff| execute(request, Some(handoff)));
     }
     execute(request, None)

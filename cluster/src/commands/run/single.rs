@@ -12,14 +12,13 @@ use paxosctl_engine::result::Verdict;
 use paxosctl_engine::run::{self as run_loop, RunOutcome};
 use paxosctl_engine::schedule::all_servers;
 use paxosctl_engine::system::{Description, MaelstromConfig};
-use paxosctl_engine::under_test::{Backend, ExecutionMode, Observation, clock_offset};
+use paxosctl_engine::under_test::{Backend, ExecutionMode, clock_offset};
 use paxosctl_hosts::Network;
 use paxosctl_text::sanitize;
 
 use super::super::check_run::{self, CheckedRun};
 use super::super::event_format::count;
-use super::super::up::external::supervise;
-use super::super::up::{refuse_if_up, register, release};
+use super::super::up::{self, refuse_if_up};
 use super::super::watch::Dashboard;
 use super::{Keep, claim, run_name, save};
 use crate::program::backend::chat::{ChatBackend, ClusterSpec};
@@ -33,7 +32,7 @@ use crate::program::process::{NodeHosts, Runtime};
 use crate::program::progress::RunProgress;
 use crate::program::randomness::random_u64;
 use crate::program::state::{Clusters, RunDir, RunLocation};
-use crate::program::supervisor::SupervisorSlot;
+use crate::program::supervisor::{Supervised, Supervisor, SupervisorSlot};
 
 /// Parameters and context of one run.
 pub(super) struct SingleRun<'a> {
@@ -47,7 +46,7 @@ pub(super) struct SingleRun<'a> {
     pub keep: Keep,
     /// Whether the cluster of a failing run may still be kept.
     pub may_keep: &'a AtomicBool,
-    /// Receives the supervisor of an external system that is left running.
+    /// Receives the supervisor of a cluster that is left running.
     pub handoff: Option<&'a SupervisorSlot>,
     /// Shows the run live.
     pub dashboard: Option<&'a Dashboard>,
@@ -57,8 +56,7 @@ pub(super) struct SingleRun<'a> {
 }
 
 impl SingleRun<'_> {
-    /// Starts the cluster, runs the plan, checks the history and saves the result. The calling thread must live until
-    /// the cluster is down or kept: nodes die with the thread that spawned them.
+    /// Starts the cluster, runs the plan, checks the history and saves the result.
     ///
     /// # Errors
     /// The run could not be saved.
@@ -118,7 +116,7 @@ impl SingleRun<'_> {
         let outcome = self.record(dir, &mut backend, None, display);
         match outcome {
             Ok(RunOutcome::Complete) if self.keep != Keep::Never => {
-                self.check_while_running(dir, backend, cluster, display)
+                self.check_while_running(dir, backend, display)
             }
             outcome => {
                 // The verdict no longer needs the cluster. Teardown errors are reported, but do not prevent the
@@ -208,11 +206,13 @@ impl SingleRun<'_> {
         let may_keep = self.keep != Keep::Never && matches!(outcome, Ok(RunOutcome::Complete));
         let backend = Some(backend).filter(|_| may_keep);
         let checked = self.check(dir, outcome?)?;
-        if let Some(backend) = backend
-            && let Some(handoff) = self.handoff
+        if let Some(mut backend) = backend
             && self.should_keep(checked.result.verdict)
         {
-            match self.leave_supervised(backend, handoff) {
+            backend.detach_from_run();
+            let supervised =
+                |name: &str| up::external::supervised(backend, None, plan, name, self.clusters);
+            match self.leave_running(supervised) {
                 Ok(()) => {
                     let name = runs_dir_name(&plan.name);
                     display.message(&format!(
@@ -255,34 +255,12 @@ impl SingleRun<'_> {
         }
     }
 
-    /// Keeps an external system running, with this process as its supervisor.
-    ///
-    /// # Errors
-    /// The system was torn down instead.
-    fn leave_supervised(
-        &self,
-        mut backend: ExternalBackend,
-        handoff: &SupervisorSlot,
-    ) -> Result<(), Failure> {
-        let (plan, clusters) = (self.plan, self.clusters);
-        let name = runs_dir_name(&plan.name);
-        let _lock = clusters.lock_waiting(&name)?;
-        refuse_if_up(clusters, &name)?;
-        backend.detach_from_run();
-        let silent = Box::new(|_: &Observation| {});
-        handoff.set(supervise(
-            backend, None, plan, &name, clusters, false, silent,
-        )?);
-        Ok(())
-    }
-
     /// Checks the history while the cluster is still running, then keeps or tears down the cluster according to the
     /// verdict. The servers' disks are checked only once no server writes to them.
     fn check_while_running(
         &self,
         dir: &RunDir,
         mut backend: ChatBackend,
-        cluster: u64,
         display: &mut RunProgress,
     ) -> Result<CheckedRun, Failure> {
         let mut failed = false;
@@ -292,7 +270,9 @@ impl SingleRun<'_> {
                 tear_down(&mut backend, display);
                 return true;
             }
-            let left = self.leave_running(backend, cluster);
+            let left = self.leave_running(|name| {
+                up::chat::supervised(backend, self.plan, name, self.clusters)
+            });
             display.message(&match &left {
                 Ok(()) => {
                     let name = runs_dir_name(&self.plan.name);
@@ -347,17 +327,17 @@ impl SingleRun<'_> {
         Ok(outcome)
     }
 
-    /// Leaves the cluster running, registered for `ps`, `chat` and `down`.
+    /// Leaves the cluster running, with this process as its supervisor. `supervised` gets the cluster's name.
     ///
     /// # Errors
     /// The cluster was torn down instead.
-    fn leave_running(&self, backend: ChatBackend, cluster: u64) -> Result<(), Failure> {
-        let plan = self.plan;
-        let name = runs_dir_name(&plan.name);
+    fn leave_running(&self, supervised: impl FnOnce(&str) -> Supervised) -> Result<(), Failure> {
+        let handoff = self.handoff.expect("`--keep` runs in a forked process");
+        let name = runs_dir_name(&self.plan.name);
         let _lock = self.clusters.lock_waiting(&name)?;
         refuse_if_up(self.clusters, &name)?;
-        register(self.clusters, &backend, &name, &plan.path, cluster, None)?;
-        release(self.clusters, backend, &name)
+        handoff.set(Supervisor::start(supervised(&name))?);
+        Ok(())
     }
 
     fn could_not_run(&self, failure: &Failure) -> CheckedRun {

@@ -1,4 +1,4 @@
-//! `up` for an external system. This process, or a daemonized one, is its supervisor.
+//! `up` for an external system.
 
 use std::path::Path;
 
@@ -12,17 +12,22 @@ use super::{UpRequest, clear_cluster_dir, refuse_if_up, report_ready};
 use crate::program::backend::external::{
     ExternalBackend, InitialData, StartError, missing_programs, restore_data,
 };
-use crate::program::exit::{Exit, Failure};
+use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
 use crate::program::output::note;
 use crate::program::plans;
 use crate::program::randomness::default_seed;
 use crate::program::state::{self, Clusters, RecordHeader, SupervisedCluster};
-use crate::program::supervisor::{Publisher, Supervised, Supervisor, run_detached};
+use crate::program::supervisor::{
+    Publisher, Supervised, SupervisedExternal, SupervisedSystem, Supervisor,
+};
 
-/// Starts the servers. In the foreground, prints leader changes and exits until Ctrl-C or `down`; detached, returns
-/// once they are ready.
-pub(super) fn up(request: &UpRequest, description: &Description) -> Result<Exit, Failure> {
+/// Starts the servers and their supervisor.
+pub(super) fn start(
+    request: &UpRequest,
+    description: &Description,
+    interrupt: &Interrupt,
+) -> Result<Supervisor, Failure> {
     if request.restored {
         return Err(Failure::Usage(format!(
             "--restored applies only to the Paxos chat, not to {}",
@@ -33,29 +38,6 @@ pub(super) fn up(request: &UpRequest, description: &Description) -> Result<Exit,
     if !missing.is_empty() {
         return Err(StartError::Missing(missing).into());
     }
-    let name = request.name.as_str();
-    if request.detach {
-        return run_detached(|handoff| {
-            let interrupt = Interrupt::install()?;
-            handoff.set(start(request, description, &interrupt, Box::new(|_| {}))?);
-            Ok(Exit::Success)
-        });
-    }
-    let interrupt = Interrupt::install()?;
-    let supervisor = start(request, description, &interrupt, Box::new(show))?;
-    supervisor.wait(&interrupt)?;
-    note(&format!("the cluster `{name}` is down"));
-    // Ctrl-C is the normal way to stop a foreground cluster, but scripts still need the exit code.
-    interrupt.check()?;
-    Ok(Exit::Success)
-}
-
-fn start(
-    request: &UpRequest,
-    description: &Description,
-    interrupt: &Interrupt,
-    on_event: Box<dyn FnMut(&Observation) + Send>,
-) -> Result<Supervisor, Failure> {
     let (name, clusters) = (request.name.as_str(), &request.clusters);
     if request.plan.topology.members.is_some() {
         return Err(Failure::Usage("`cluster.members` needs `paxosctl run`, because only a plan changes the members of an external system".into()));
@@ -110,15 +92,12 @@ fn start(
             mapping.node, mapping.port, mapping.address
         ));
     }
-    let supervisor = supervise(
-        cluster,
-        publisher,
-        &plan,
-        name,
-        clusters,
-        !request.detach,
-        on_event,
-    )?;
+    let mut supervised = supervised(cluster, publisher, &plan, name, clusters);
+    supervised.owner = request.owner;
+    if !request.detach {
+        supervised.on_observation = show;
+    }
+    let supervisor = Supervisor::start(supervised)?;
     let leads = leader.map(|leader| format!("{leader} is the leader"));
     let stops = (!request.detach).then(|| "Ctrl-C stops it".to_owned());
     let facts: Vec<String> = leads.into_iter().chain(stops).collect();
@@ -131,37 +110,28 @@ fn start(
     Ok(supervisor)
 }
 
-/// Starts supervising a cluster in this process, and registers it for other commands. The caller holds the cluster's
-/// lock.
-///
-/// # Errors
-/// The state files cannot be written. The cluster was terminated.
-pub(in crate::program::commands) fn supervise(
-    cluster: ExternalBackend,
+/// Prepares a running system for its supervisor.
+pub(in crate::program::commands) fn supervised(
+    backend: ExternalBackend,
     publisher: Option<Publisher>,
     plan: &Plan,
     name: &str,
     clusters: &Clusters,
-    in_foreground: bool,
-    on_event: Box<dyn FnMut(&Observation) + Send>,
-) -> Result<Supervisor, Failure> {
+) -> Supervised {
     let state = SupervisedCluster::here(
         name,
         plan.system.name(),
         plans::stable_path(&plan.path),
-        cluster.dir().to_owned(),
-        in_foreground,
-        cluster.init_processes(),
+        backend.dir().to_owned(),
+        backend.init_processes(),
     );
     let header = RecordHeader::for_external(&state, plan);
-    clusters.begin_fault_records(&header)?;
-    Supervisor::start(Supervised {
-        cluster,
-        publisher,
-        state,
-        clusters: clusters.clone(),
-        on_observation: on_event,
-    })
+    let external = SupervisedExternal::new(backend, publisher, state);
+    Supervised::new(
+        SupervisedSystem::External(Box::new(external)),
+        header,
+        clusters,
+    )
 }
 
 /// Prepares the data directories, and returns whether the servers resume from existing data.
@@ -169,15 +139,33 @@ fn disks(request: &UpRequest, description: &Description) -> Result<InitialData, 
     let (name, clusters) = (request.name.as_str(), &request.clusters);
     let dir = clusters.cluster_dir(name);
     let servers = request.plan.cluster.servers;
-    if request.fresh {
-        clear_cluster_dir(&dir)?;
-        return Ok(InitialData::Empty);
-    }
     if let Some(from) = &request.on {
+        let resolve =
+            |path: &Path| (path.canonicalize()).map_err(|error| Failure::file("read", path, error));
+        let cluster_dir = resolve(&dir)?;
+        let mut sources = vec![from.clone()];
+        sources.extend((1..=servers).map(|server| from.join(format!("s{server}"))));
+        sources.retain(|source| source.exists());
+        for source in sources {
+            if resolve(&source)?.starts_with(&cluster_dir) {
+                return Err(Failure::Usage(format!(
+                    "{} is inside the cluster's own directory; `--name` starts another cluster on it",
+                    source.display()
+                )));
+            }
+        }
+    }
+    let start_anew = || {
         clear_cluster_dir(&dir)?;
+        let Some(from) = &request.on else {
+            return Ok(InitialData::Empty);
+        };
         let copied = restore_data(&request.plan, &dir, from);
         copied.map_err(|error| Failure::file("copy", from, error))?;
-        return Ok(InitialData::Lived);
+        Ok(InitialData::Lived)
+    };
+    if request.fresh {
+        return start_anew();
     }
     let has_other_data = |contents: String| {
         Err(Failure::Usage(format!(
@@ -192,7 +180,10 @@ fn disks(request: &UpRequest, description: &Description) -> Result<InitialData, 
         ));
     }
     match clusters.disks(name)? {
-        Some(disks) if disks == state::StoredSystem::new(&description.name, servers) => {
+        Some(disks)
+            if request.on.is_none()
+                && disks == state::StoredSystem::new(&description.name, servers) =>
+        {
             Ok(InitialData::Lived)
         }
         Some(disks) => has_other_data(format!(
@@ -200,11 +191,8 @@ fn disks(request: &UpRequest, description: &Description) -> Result<InitialData, 
             count(disks.servers.into(), "server"),
             sanitize(&disks.system)
         )),
-        None => {
-            // Any leftover data is from servers that never became ready.
-            clear_cluster_dir(&dir)?;
-            Ok(InitialData::Empty)
-        }
+        // Any leftover data is from servers that never became ready.
+        None => start_anew(),
     }
 }
 

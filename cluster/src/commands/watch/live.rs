@@ -3,26 +3,26 @@
 mod chat;
 mod external;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::thread;
 use std::time::Duration;
 
 use paxosctl_engine::system::System;
-use paxosctl_engine::under_test::NodeChange;
 use paxosctl_node::value::Command;
+use paxosctl_tables::internal::ServerRule;
 use paxosctl_text::sanitize;
 use serde::Deserialize;
 
 use super::actions::{self, MenuItem};
-use super::frame::{LogEntryKind, Role};
+use super::frame::LogEntryKind;
 use super::{DashboardState, FRAME_INTERVAL};
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
 use crate::program::output::note;
 use crate::program::progress::describe_step;
-use crate::program::state::{ActiveFaults, AnyCluster, Clusters, FaultRecord};
+use crate::program::state::{AnyCluster, Clusters, FaultRecord};
+use crate::program::supervisor::ManualFault;
 use crate::program::sync_util::lock;
 
 /// A request from a page.
@@ -59,7 +59,7 @@ trait ClusterSource {
         &mut self,
         dashboard: &Arc<DashboardState>,
         requests: Vec<PageRequest>,
-    ) -> Result<ActiveFaults, Failure>;
+    ) -> Result<Vec<ManualFault>, Failure>;
 
     /// Whether the cluster was stopped or its supervisor killed.
     fn has_stopped(&self) -> bool;
@@ -72,8 +72,6 @@ pub struct LiveCluster {
     cluster: Box<dyn ClusterSource>,
     /// Number of manual fault records already shown.
     displayed_records: usize,
-    /// The last fault that terminated or paused each node.
-    last_fault: BTreeMap<String, (String, String)>,
 }
 
 impl LiveCluster {
@@ -84,23 +82,20 @@ impl LiveCluster {
         name: &str,
         interrupt: &Interrupt,
     ) -> Result<LiveCluster, Failure> {
-        let cluster: Box<dyn ClusterSource> = match clusters.any(name)? {
+        let cluster: Box<dyn ClusterSource> = match clusters.open(Some(name), "")? {
             Some(AnyCluster::Chat(chat)) => Box::new(chat::ChatSource::open(clusters, *chat)?),
-            Some(AnyCluster::Kept(supervised)) => Box::new(external::ExternalSource::open(
-                clusters,
-                *supervised,
-                interrupt,
+            Some(cluster) => Box::new(external::ExternalSource::open(
+                clusters, cluster, interrupt,
             )?),
             None => return Err(Failure::Cluster(clusters.nothing_up(Some(name))?)),
         };
-        let header = clusters.fault_records(name)?.map(|(header, _)| header);
+        let header = clusters.fault_header(name)?;
         Ok(LiveCluster {
             clusters: clusters.clone(),
             name: name.to_owned(),
             system: header.map_or(System::Chat, |header| header.system().clone()),
             cluster,
             displayed_records: 0,
-            last_fault: BTreeMap::new(),
         })
     }
 
@@ -154,7 +149,7 @@ impl LiveCluster {
     fn update_faults(
         &mut self,
         dashboard: &DashboardState,
-        in_force: &ActiveFaults,
+        in_force: &[ManualFault],
     ) -> Result<(), Failure> {
         let records = self.clusters.fault_records(&self.name)?;
         let records = records.map(|(header, records)| (header.ready_us, records));
@@ -163,24 +158,11 @@ impl LiveCluster {
         for record in records.iter().skip(self.displayed_records) {
             let text = match record {
                 FaultRecord::Break {
-                    fault,
                     words: text,
                     resolved,
                     changes,
                     ..
-                } => {
-                    let takes_down = |change: &NodeChange| {
-                        matches!(
-                            change,
-                            NodeChange::Exited { .. } | NodeChange::Paused { .. }
-                        )
-                    };
-                    for node in resolved.iter().filter(|_| changes.iter().any(takes_down)) {
-                        self.last_fault
-                            .insert(node.clone(), (fault.clone(), text.clone()));
-                    }
-                    describe_step(text, resolved, changes)
-                }
+                } => describe_step(text, resolved, changes),
                 FaultRecord::Heal {
                     words: text,
                     changes,
@@ -192,29 +174,15 @@ impl LiveCluster {
             view.log(at_us, LogEntryKind::Fault, &text);
         }
         self.displayed_records = records.len();
-        let is_down = |name: &String| {
-            let mut nodes = view.nodes.iter().filter(|node| node.kind != Role::Client);
-            nodes.any(|node| node.name == *name && matches!(node.state, Some("down" | "paused")))
-        };
-        let last_fault = self.last_fault.iter().filter(|(node, _)| is_down(node));
-        let links = in_force
-            .links
-            .iter()
-            .map(|links| (&links.fault, &links.words));
-        let disks = in_force
-            .disks
-            .iter()
-            .map(|disks| (&disks.fault, &disks.words));
-        let faults = last_fault
-            .map(|(_, (fault, text))| (fault, text))
-            .chain(links)
-            .chain(disks);
-        let faults: BTreeMap<String, String> = faults
-            .map(|(fault, text)| (fault.clone(), sanitize(text)))
+        let faults = in_force.iter();
+        view.faults = (faults.clone())
+            .map(|fault| (fault.id.to_string(), sanitize(&fault.description)))
             .collect();
-        view.faults = faults.into_iter().collect();
-        view.rules = in_force.rules();
-        view.apply_host_faults(&in_force.disk_rules());
+        view.rules = (faults.clone())
+            .flat_map(|fault| fault.link_rules.clone())
+            .collect();
+        let server_rules = Vec::from_iter(faults.flat_map(|fault| fault.server_rules.clone()));
+        view.apply_host_faults(&ServerRule::host_rules(&server_rules));
         Ok(())
     }
 }

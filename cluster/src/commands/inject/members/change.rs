@@ -1,26 +1,32 @@
 //! Membership changes: `add`, `remove` and `replace`.
 //!
-//! Each command inspects the current state and does only what is missing, so repeating a killed command completes it.
-//! The cluster is locked only while processes and files change, not while the servers reach consensus.
+//! Each command inspects the current state and requests only what is missing, so repeating it completes a change that
+//! failed. The supervisor carries a change on if its command is killed.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use paxosctl_engine::fault::MembersChange;
 use paxosctl_engine::schedule::ClusterView;
-use paxosctl_engine::under_test::NodeChange;
-use paxosctl_node::ids::{Slot, format_servers};
+use paxosctl_engine::under_test::{Action, NodeChange};
+use paxosctl_node::ids::format_servers;
+use paxosctl_node::io::RealDisk;
+use paxosctl_node::wal::Log;
 use paxosctl_tables::ServerId;
 
-use super::super::apply::resolve_target;
-use super::super::handle::{ChatControl, ClusterHandle};
+use super::super::apply::{resolve_target, submit};
+use super::super::handle::ClusterHandle;
+use super::super::outcome::Outcome;
 use super::query_membership;
+use crate::program::cli::ClusterArg;
 use crate::program::clock::monotonic;
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::membership::MembershipGoal;
 use crate::program::output::note;
-use crate::program::state::{Clusters, FaultRecord, RawFault};
+use crate::program::state::{Clusters, RawFault, RunningCluster};
+use crate::program::supervisor::{Connection, FaultAction, FaultRequest, Report, Response};
 
 /// Interval between progress messages.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -30,76 +36,68 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Performs a membership change and waits until it is complete.
 pub(super) fn change(
     clusters: &Clusters,
-    name: Option<&str>,
+    on: &ClusterArg,
     change: MembersChange,
     target: &str,
+    outcome: &mut Outcome,
 ) -> Result<Exit, Failure> {
     let interrupt = Interrupt::install()?;
-    let open = |name| ClusterHandle::open(clusters, name, &interrupt);
-    let mut session = open(name)?;
-    session.refuse_foreground()?;
-    let (name, at_us) = (session.name.clone(), session.now_us());
+    let mut session = ClusterHandle::open(clusters, on, &interrupt)?;
+    session.chat()?;
     let view = session.view()?;
     let leader = view.leader.clone();
-    let raw = RawFault {
-        verb: change.name().to_owned(),
-        on: target.to_owned(),
-        options: None,
-    };
+    let raw = RawFault::new(change.name(), target.to_owned());
     let server = match target.parse() {
         Ok(server) => server,
-        Err(_) => match resolve_server(&mut session, &raw, view, &interrupt)? {
+        Err(_) => match resolve_server(&mut session, &raw, view, &interrupt, outcome)? {
             Some(server) => server,
             None => return Ok(Exit::Inconclusive),
         },
     };
-    let wanted = match change {
-        MembersChange::Add => {
-            if !prepare_add(&mut session, server)? {
-                return Ok(Exit::Inconclusive);
-            }
-            MembershipGoal::Joins(server)
-        }
-        MembersChange::Replace => {
-            prepare_replace(&mut session, server)?;
-            MembershipGoal::Joins(server)
-        }
-        MembersChange::Remove => {
-            if !may_remove(&mut session, server)? {
-                return Ok(Exit::Inconclusive);
-            }
-            MembershipGoal::Leaves(server)
+    let (action, done) = match change {
+        MembersChange::Add => (prepare_add(&mut session, server)?, "votes"),
+        MembersChange::Replace => (
+            Ok(prepare_replace(&mut session, server)?),
+            "votes with a new disk",
+        ),
+        MembersChange::Remove => (
+            prepare_remove(&mut session, server)?,
+            "was removed, and its data is archived",
+        ),
+    };
+    let action = match action {
+        Ok(action) => FaultAction::Members(action),
+        Err(reason) => {
+            outcome.note(reason);
+            return Ok(Exit::Inconclusive);
         }
     };
-    let retry_command = format!("{} {server}", change.name());
-    let from = await_change(session.unlock()?, wanted, &retry_command, &interrupt)?;
-
-    let mut session = open(Some(&name))?;
-    let node = server.to_string();
-    let (done, observed) = match change {
-        MembersChange::Add => ("votes", NodeChange::Joined { node, from }),
-        MembersChange::Replace => ("votes with a new disk", NodeChange::Joined { node, from }),
-        MembersChange::Remove => {
-            session.retire_server(server)?;
-            let done = "was removed, and its data is archived";
-            (done, NodeChange::Left { node, from })
-        }
-    };
-    let addresses = session.chat()?.endpoints().places;
-    let servers = format_servers(&addresses.into_keys().collect());
-    note(&format!("{server} {done}; the servers are {servers}"));
-    let fault = session.in_force.next_fault_id();
-    session.save(&FaultRecord::Break {
-        at_us,
-        done_us: session.now_us(),
-        fault,
-        typed: raw,
-        words: format!("{} {target}", change.name()),
-        resolved: vec![server.to_string()],
+    let request = FaultRequest {
+        raw,
+        description: format!("{} {target}", change.name()),
+        action,
+        lasts: None,
         leader,
-        changes: vec![observed],
-    })?;
-    Ok(Exit::Success)
+    };
+    interrupt.check()?;
+    let id = submit(&mut session.supervisor, request, outcome)?;
+    let report = await_change(&mut session.supervisor);
+    let mut report = report.inspect_err(|failure| outcome.leave_running(id, failure))?;
+    let failure = report.changes().find_map(|observed| match observed {
+        NodeChange::Nothing { reason, .. } => Some(format!(
+            "{reason}; `paxosctl members` shows the servers' state, and `paxosctl {} {server}` resumes the change",
+            change.name()
+        )),
+        _ => None,
+    });
+    report.error = report.error.or(failure);
+    let exit = outcome.add_injection(id, report)?;
+    let servers = session.endpoints()?.places.into_keys().collect();
+    note(&format!(
+        "{server} {done}; the servers are {}",
+        format_servers(&servers)
+    ));
+    Ok(exit)
 }
 
 /// Resolves a selector to a server, as in a plan; `None` if it matches none. The result is printed, because repeating
@@ -109,13 +107,14 @@ fn resolve_server(
     raw: &RawFault,
     mut view: ClusterView,
     interrupt: &Interrupt,
+    outcome: &mut Outcome,
 ) -> Result<Option<ServerId>, Failure> {
     let fault = session.parse_fault(raw, None, &view)?;
     let spec = &fault.spec;
     let nodes = match resolve_target(session, &fault, &mut view, interrupt)? {
         Ok(resolved) => resolved.names(),
         Err(reason) => {
-            note(&format!("{spec}: nothing changed: {reason}"));
+            outcome.unresolved(&spec.to_string(), &reason);
             return Ok(None);
         }
     };
@@ -126,9 +125,12 @@ fn resolve_server(
     Ok(server)
 }
 
-/// Returns false if there is nothing to add.
-fn prepare_add(session: &mut ClusterHandle, server: ServerId) -> Result<bool, Failure> {
-    let endpoints = session.chat()?.endpoints();
+/// The inner error is the reason that there is nothing to add.
+fn prepare_add(
+    session: &mut ClusterHandle,
+    server: ServerId,
+) -> Result<Result<Action, String>, Failure> {
+    let endpoints = session.endpoints()?;
     let (membership, members) = query_membership(&endpoints)?;
     let known: BTreeSet<ServerId> = members
         .servers()
@@ -136,11 +138,10 @@ fn prepare_add(session: &mut ClusterHandle, server: ServerId) -> Result<bool, Fa
         .collect();
     let next = ServerId(known.last().map_or(1, |last| last.0 + 1));
     if membership.progress(MembershipGoal::Joins(server)).is_none() {
-        note(&format!(
+        return Ok(Err(format!(
             "{server} is a server of this cluster already, which has {}; to add another: paxosctl add {next}",
             format_servers(&known)
-        ));
-        return Ok(false);
+        )));
     }
     if server > next {
         return Err(Failure::Usage(format!(
@@ -148,14 +149,12 @@ fn prepare_add(session: &mut ClusterHandle, server: ServerId) -> Result<bool, Fa
             format_servers(&known)
         )));
     }
-    if membership.report_from(server).is_none() {
-        session.start_joining_server(server)?;
-    }
-    Ok(true)
+    let server = server.to_string();
+    Ok(Ok(Action::Add { server }))
 }
 
-fn prepare_replace(session: &mut ClusterHandle, server: ServerId) -> Result<(), Failure> {
-    let endpoints = session.chat()?.endpoints();
+fn prepare_replace(session: &mut ClusterHandle, server: ServerId) -> Result<Action, Failure> {
+    let endpoints = session.endpoints()?;
     let (membership, members) = query_membership(&endpoints)?;
     let Some(voter) = members.voter(server) else {
         return Err(unknown_server(server, &members.servers().collect()));
@@ -163,42 +162,49 @@ fn prepare_replace(session: &mut ClusterHandle, server: ServerId) -> Result<(), 
     if let Some(reason) = membership.quorum_loss_reason(server, false) {
         return Err(needed_for_quorum(server, &reason));
     }
-    let response = membership.report_from(server);
-    let disk = match response {
+    let disk = match membership.report_from(server) {
         Some(response) => Some(response.members.incarnation),
-        None => session.chat()?.incarnation_of(server),
+        None => incarnation_on_disk(session.chat()?, server),
     };
-    // The disk may already be new, from an unfinished replacement or by accident.
-    let is_new = disk.is_some_and(|disk| disk != voter.incarnation);
-    if !is_new {
-        session.wipe_disk(server)?;
+    let server = server.to_string();
+    // The disk may already be new, from an unfinished replacement or by accident. Then the server only has to join.
+    if disk.is_some_and(|disk| disk != voter.incarnation) {
+        Ok(Action::Add { server })
+    } else {
+        Ok(Action::Replace { server })
     }
-    if !is_new || response.is_none() {
-        session.start_joining_server(server)?;
-    }
-    Ok(())
 }
 
-/// Returns false if there is nothing to remove.
-fn may_remove(session: &mut ClusterHandle, server: ServerId) -> Result<bool, Failure> {
-    let endpoints = session.chat()?.endpoints();
+/// Disk incarnation of a server that is down; `None` if it has no readable log.
+fn incarnation_on_disk(cluster: &RunningCluster, server: ServerId) -> Option<u64> {
+    let log = cluster.nodes_dir().join(server.to_string()).join("log");
+    let disk = RealDisk::read_only(&log).ok()?;
+    let log = Log::read_only(Arc::new(disk)).ok()??;
+    Some(log.recovered.incarnation)
+}
+
+/// The inner error is the reason that there is nothing to remove.
+fn prepare_remove(
+    session: &mut ClusterHandle,
+    server: ServerId,
+) -> Result<Result<Action, String>, Failure> {
+    let endpoints = session.endpoints()?;
     let (membership, members) = query_membership(&endpoints)?;
-    if members.voter(server).is_some() {
-        return match membership.quorum_loss_reason(server, true) {
-            None => Ok(true),
-            Some(reason) => Err(needed_for_quorum(server, &reason)),
-        };
+    let is_member = members.voter(server).is_some();
+    if is_member && let Some(reason) = membership.quorum_loss_reason(server, true) {
+        return Err(needed_for_quorum(server, &reason));
     }
-    if endpoints.places.contains_key(&server) {
-        return Ok(true);
+    if is_member || endpoints.places.contains_key(&server) {
+        let server = server.to_string();
+        return Ok(Ok(Action::Remove { server }));
     }
     let members = members.servers().collect();
-    if session.chat()?.was_removed(server) {
+    let removed = session.chat()?.removed();
+    if removed.iter().any(|(other, _)| *other == server) {
         let members = format_servers(&members);
-        note(&format!(
+        return Ok(Err(format!(
             "{server} was removed already; the servers are {members}"
-        ));
-        return Ok(false);
+        )));
     }
     Err(unknown_server(server, &members))
 }
@@ -217,28 +223,26 @@ fn needed_for_quorum(server: ServerId, reason: &str) -> Failure {
 }
 
 /// Waits until the servers have committed the change, and reports progress.
-fn await_change(
-    mut chat: Box<ChatControl>,
-    wanted: MembershipGoal,
-    retry_command: &str,
-    interrupt: &Interrupt,
-) -> Result<Slot, Failure> {
+fn await_change(supervisor: &mut Connection) -> Result<Report, Failure> {
     // Most changes finish before the first report is due.
     let mut reported_at = monotonic();
-    let mut report = |progress: &str| {
-        let now = monotonic();
-        if now.saturating_sub(reported_at) >= REPORT_INTERVAL {
-            reported_at = now;
-            note(progress);
+    let mut progress = "another membership change is in progress".to_owned();
+    loop {
+        match supervisor.receive(STALL_TIMEOUT, Duration::ZERO)? {
+            Some(Response::Done(report)) => return Ok(report),
+            Some(Response::Progress(text)) => progress = text,
+            Some(_) => return Err(supervisor.unexpected_response()),
+            None => {
+                return Err(Failure::Cluster(format!(
+                    "{progress}, and nothing changed for {} s; the change goes on in the background, and \
+                     `paxosctl members` shows the servers' state",
+                    STALL_TIMEOUT.as_secs()
+                )));
+            }
         }
-    };
-    let result = chat.await_change(wanted, STALL_TIMEOUT, &mut report);
-    result.or_else(|progress| {
-        interrupt.check()?;
-        Err(Failure::Cluster(format!(
-            "{progress}, and nothing changed for {} s; `paxosctl members` shows the servers' state, and \
-             `paxosctl {retry_command}` resumes the change",
-            STALL_TIMEOUT.as_secs()
-        )))
-    })
+        if monotonic() >= reported_at + REPORT_INTERVAL {
+            reported_at = monotonic();
+            note(&progress);
+        }
+    }
 }

@@ -4,9 +4,9 @@ mod change;
 mod show;
 
 use paxosctl_engine::fault::MembersChange;
-use paxosctl_node::ids::format_servers;
 use paxosctl_node::members::Members;
 
+use super::outcome::Outcome;
 use crate::program::cli::MembersCommand;
 use crate::program::exit::{Exit, Failure};
 use crate::program::membership::{MembershipView, ServerEndpoints};
@@ -14,31 +14,27 @@ use crate::program::state::Clusters;
 
 /// Shows or changes the membership.
 pub fn members(clusters: &Clusters, args: MembersCommand) -> Result<Exit, Failure> {
-    let (wanted, target, on) = match args {
+    let (wanted, target, options) = match args {
         MembersCommand::Members { json, on } => {
             return show::show(clusters, on.cluster.as_deref(), json);
         }
-        MembersCommand::Add { server, on } => (MembersChange::Add, server.to_string(), on),
-        MembersCommand::Remove { target, on } => (MembersChange::Remove, target, on),
-        MembersCommand::Replace { target, on } => (MembersChange::Replace, target, on),
+        MembersCommand::Add { server, options } => {
+            (MembersChange::Add, server.to_string(), options)
+        }
+        MembersCommand::Remove { target, options } => (MembersChange::Remove, target, options),
+        MembersCommand::Replace { target, options } => (MembersChange::Replace, target, options),
     };
-    change::change(clusters, on.cluster.as_deref(), wanted, &target)
+    Outcome::of(options.json, |outcome| {
+        change::change(clusters, &options.on, wanted, &target, outcome)
+    })
 }
 
 /// Queries all servers for the membership.
 ///
 /// # Errors
-/// A server runs an older version, or no server reports the membership.
+/// No server reports the membership.
 fn query_membership(endpoints: &ServerEndpoints) -> Result<(MembershipView, Members), Failure> {
     let membership = endpoints.query(None);
-    if !membership.of_earlier_version.is_empty() {
-        let servers = membership.of_earlier_version.iter().copied().collect();
-        return Err(Failure::Cluster(format!(
-            "an earlier version of paxosctl runs as {}, and does not support membership changes; restart all \
-             servers: paxosctl restart all",
-            format_servers(&servers)
-        )));
-    }
     match membership.members().cloned() {
         Some(members) => Ok((membership, members)),
         None => Err(Failure::Cluster(

@@ -38,13 +38,12 @@ struct MembersReport {
 }
 
 pub(super) fn show(clusters: &Clusters, name: Option<&str>, json: bool) -> Result<Exit, Failure> {
-    let Some(cluster) = clusters.pick(name, "`--cluster NAME`")? else {
+    let Some(cluster) = clusters.open(name, "`--cluster NAME`")? else {
         note(&clusters.nothing_up(name)?);
         return Ok(Exit::Success);
     };
     let cluster =
         cluster.chat("does not support membership changes; `paxosctl ps` shows its servers")?;
-    clusters.require_visible(&cluster)?;
     let endpoints = ServerEndpoints {
         key: cluster.key()?,
         hosts: None,

@@ -104,7 +104,6 @@ pub(in crate::program::commands) fn run(
         plan.system.name(),
         plan.path.clone(),
         dir.nodes(),
-        false,
         Vec::from_iter(init),
     );
     keep(request, cluster, supervisor)?;

@@ -21,9 +21,11 @@ use super::{ClusterSource, PageRequest};
 use crate::program::backend::chat::BALANCER;
 use crate::program::clock::monotonic;
 use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
 use crate::program::process::{EVENTS_FILE, Tail};
-use crate::program::state::{ActiveFaults, Clusters, RunningCluster, RunningNode};
-use crate::program::status_client::{ObserverError, StatusClient};
+use crate::program::state::{AnyCluster, Clusters, RunningCluster, RunningNode};
+use crate::program::status_client::StatusClient;
+use crate::program::supervisor::{Connection, ManualFault};
 use crate::program::sync_util::lock;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -55,15 +57,12 @@ struct ServerMonitor {
     observer: Option<StatusClient>,
     /// Sent-message counters at the last query.
     sent: Option<BTreeMap<(ServerId, MessageKind), u64>>,
-    /// False for a server of an older release, which has no message counters.
-    has_counters: bool,
 }
 
 impl ChatSource {
     /// # Errors
-    /// The cluster's processes are not visible, or its secret cannot be read.
+    /// The cluster's secret cannot be read.
     pub fn open(clusters: &Clusters, cluster: RunningCluster) -> Result<ChatSource, Failure> {
-        clusters.require_visible(&cluster)?;
         let user = std::env::var("USER").unwrap_or_default();
         Ok(ChatSource {
             clusters: clusters.clone(),
@@ -139,7 +138,6 @@ impl ChatSource {
             events: Tail::from_end(&node.dir.join(EVENTS_FILE)).ok(),
             observer: None,
             sent: None,
-            has_counters: true,
         });
         server.read_events(dashboard, name);
         // The connection does not outlive the process.
@@ -215,7 +213,7 @@ impl ClusterSource for ChatSource {
         &mut self,
         dashboard: &Arc<DashboardState>,
         requests: Vec<PageRequest>,
-    ) -> Result<ActiveFaults, Failure> {
+    ) -> Result<Vec<ManualFault>, Failure> {
         // Messages from a preceding run are already shown.
         let displayed = || {
             lock(&dashboard.view)
@@ -269,13 +267,13 @@ impl ClusterSource for ChatSource {
             self.sent_count += 1;
             self.send_message(dashboard, format!("message {}", self.sent_count))?;
         }
-        self.clusters.load_active_faults(&self.cluster.name)
+        let cluster = AnyCluster::Chat(Box::new(self.cluster.clone()));
+        let mut supervisor = Connection::open(&self.clusters, &cluster, &Interrupt::default())?;
+        Ok(supervisor.status()?.faults)
     }
 
     fn has_stopped(&self) -> bool {
-        // A different balancer address means that the cluster was started anew.
-        let now = self.clusters.read(&self.cluster.name);
-        now.is_ok_and(|now| now.is_none_or(|now| now.balancer != self.cluster.balancer))
+        !self.cluster.is_up()
     }
 }
 
@@ -306,31 +304,23 @@ impl ServerMonitor {
         let connect = || StatusClient::connect(node.address?, key, RESPONSE_TIMEOUT).ok();
         let mut observer = self.observer.take().or_else(connect)?;
         let status = observer.status().ok()?;
-        match self.has_counters.then(|| observer.sent()) {
-            Some(Ok(sent)) => {
-                let mut view = lock(&dashboard.view);
-                for (&(to, kind), count) in &sent {
-                    let Some(before) = &self.sent else { break };
-                    let new = count.saturating_sub(before.get(&(to, kind)).copied().unwrap_or(0));
-                    let kind_name = format!("{kind:?}").to_lowercase();
-                    if new > 0
-                        && let Some(message_view) =
-                            view.count_messages(&node.name, &to.to_string(), &kind_name, new)
-                    {
-                        message_view.is_quiet =
-                            matches!(kind, MessageKind::Heartbeat | MessageKind::Control);
-                    }
-                }
-                self.sent = Some(sent);
+        let Ok(sent) = observer.sent() else {
+            return Some(status);
+        };
+        let mut view = lock(&dashboard.view);
+        for (&(to, kind), count) in &sent {
+            let Some(before) = &self.sent else { break };
+            let new = count.saturating_sub(before.get(&(to, kind)).copied().unwrap_or(0));
+            let kind_name = format!("{kind:?}").to_lowercase();
+            if new > 0
+                && let Some(message_view) =
+                    view.count_messages(&node.name, &to.to_string(), &kind_name, new)
+            {
+                message_view.is_quiet =
+                    matches!(kind, MessageKind::Heartbeat | MessageKind::Control);
             }
-            Some(Err(error)) => {
-                // An older release closes the connection on an unknown query.
-                self.has_counters =
-                    self.sent.is_some() || matches!(error, ObserverError::Silent { .. });
-                return Some(status);
-            }
-            None => {}
         }
+        self.sent = Some(sent);
         self.observer = Some(observer);
         Some(status)
     }

@@ -11,8 +11,8 @@ use super::super::frame::{LogEntryKind, Role};
 use super::{ClusterSource, PageRequest};
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
-use crate::program::state::{ActiveFaults, Clusters, SupervisedCluster};
-use crate::program::supervisor::{Connection, DashboardData, Request, Response};
+use crate::program::state::{AnyCluster, Clusters};
+use crate::program::supervisor::{Connection, DashboardData, ManualFault, Request, Response};
 use crate::program::sync_util::lock;
 
 /// Name of the supervisor's client on the dashboard.
@@ -20,13 +20,12 @@ const CLIENT: &str = "client";
 
 pub struct ExternalSource {
     clusters: Clusters,
-    cluster: SupervisedCluster,
+    cluster: AnyCluster,
     interrupt: Interrupt,
     /// Reopened after any error, so that a late response is not mistaken for the next one.
     supervisor: Option<Connection>,
-    /// Index of the next invocation or completion. `None` if the supervisor is of an older release and reports only the
-    /// status.
-    next: Option<u64>,
+    /// Index of the next invocation or completion.
+    next: u64,
     /// Pending request to start or stop the client, until it is sent to the supervisor.
     client: Option<bool>,
 }
@@ -36,13 +35,11 @@ impl ExternalSource {
     /// The supervisor is not running.
     pub fn open(
         clusters: &Clusters,
-        cluster: SupervisedCluster,
+        cluster: AnyCluster,
         interrupt: &Interrupt,
     ) -> Result<ExternalSource, Failure> {
         let mut supervisor = Connection::open(clusters, &cluster, interrupt)?;
-        let next = fetch_feed(&mut supervisor, u64::MAX, None)
-            .ok()
-            .map(|feed| feed.next);
+        let next = fetch_feed(&mut supervisor, u64::MAX, None)?.next;
         Ok(ExternalSource {
             clusters: clusters.clone(),
             cluster,
@@ -59,7 +56,7 @@ impl ClusterSource for ExternalSource {
         &mut self,
         dashboard: &Arc<DashboardState>,
         requests: Vec<PageRequest>,
-    ) -> Result<ActiveFaults, Failure> {
+    ) -> Result<Vec<ManualFault>, Failure> {
         for request in requests {
             if let PageRequest::Client(is_wanted) = request {
                 self.client = Some(is_wanted);
@@ -69,7 +66,7 @@ impl ClusterSource for ExternalSource {
         let mut supervisor = self.supervisor.take().map_or_else(open, Ok)?;
         let status = supervisor.status()?;
         let mut view = lock(&dashboard.view);
-        for server in &status.status.servers {
+        for server in &status.external.status.servers {
             let (name, state) = (&server.name, server.state());
             if view.node(name).state.is_some_and(|before| before != state) {
                 view.log(
@@ -80,36 +77,23 @@ impl ClusterSource for ExternalSource {
             }
             view.set_node(name, Role::Server, state);
         }
-        view.set_leader(dashboard.now_us(), status.status.leader.as_deref());
-        if self.next.is_none() && self.client.take().is_some() {
-            let reason =
-                "an earlier release started this cluster: no client or packet counts are available";
-            view.log(dashboard.now_us(), LogEntryKind::Fault, reason);
-        }
+        view.set_leader(dashboard.now_us(), status.external.status.leader.as_deref());
         drop(view);
-        // A busy supervisor would block the dashboard.
-        if let Some(next) = self.next.filter(|_| !status.is_busy) {
-            match fetch_feed(&mut supervisor, next, self.client.take()) {
-                Ok(feed) => {
-                    self.next = Some(feed.next);
-                    apply_feed(dashboard, feed);
-                }
-                Err(failure) => {
-                    lock(&dashboard.view).log(
-                        dashboard.now_us(),
-                        LogEntryKind::Fault,
-                        &failure.to_string(),
-                    );
-                    return Ok(status.in_force);
-                }
+        match fetch_feed(&mut supervisor, self.next, self.client.take()) {
+            Ok(feed) => {
+                (self.next, self.supervisor) = (feed.next, Some(supervisor));
+                apply_feed(dashboard, feed);
+            }
+            Err(failure) => {
+                let (now_us, text) = (dashboard.now_us(), failure.to_string());
+                lock(&dashboard.view).log(now_us, LogEntryKind::Fault, &text);
             }
         }
-        self.supervisor = Some(supervisor);
-        Ok(status.in_force)
+        Ok(status.faults)
     }
 
     fn has_stopped(&self) -> bool {
-        !self.cluster.is_up() || !self.clusters.supervised_file(&self.cluster.name).exists()
+        !self.cluster.is_up() || !self.clusters.supervised_file(self.cluster.name()).exists()
     }
 }
 
@@ -119,7 +103,7 @@ fn fetch_feed(
     client: Option<bool>,
 ) -> Result<DashboardData, Failure> {
     match supervisor.request(&Request::Watch { since, client })? {
-        Response::Sight(feed) => Ok(*feed),
+        Response::Dashboard(feed) => Ok(*feed),
         _ => Err(supervisor.unexpected_response()),
     }
 }

@@ -1,0 +1,113 @@
+//! The manual faults in force.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+
+use paxosctl_engine::name::{self, server_of};
+use paxosctl_tables::internal::ServerRule;
+use paxosctl_tables::link::Rule;
+use serde::{Deserialize, Serialize};
+
+use crate::program::state::FaultRecord;
+
+/// Identifies a manual fault from `up` to `down`: `h1`, `h2`, …
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct FaultId(pub(super) u64);
+
+/// The part of a cluster that a fault affects.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FaultCategory {
+    Network,
+    /// A rule on a server's disk, clock or address.
+    Host,
+    /// A node that is down, paused or restarting, or an operator action in progress.
+    #[default]
+    Process,
+    /// A membership change in progress.
+    Members,
+}
+
+/// A fault is in force while it has rules, holds nodes, or is being injected.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ManualFault {
+    pub id: FaultId,
+    pub category: FaultCategory,
+    /// Such as `delay s1<->s2 by 150ms`.
+    pub description: String,
+    pub link_rules: Vec<Rule>,
+    pub server_rules: Vec<ServerRule>,
+    /// The nodes that the fault keeps down. As in a plan, a node starts when the last such fault is healed.
+    pub down: BTreeSet<String>,
+    pub paused: BTreeSet<String>,
+    /// The targets, until the injection has ended.
+    pub injecting: Option<Vec<String>>,
+    /// The log's record of the injection.
+    #[serde(skip)]
+    pub(super) record: Option<FaultRecord>,
+}
+
+impl ManualFault {
+    /// The nodes that the fault affects now, apart from the ends of links.
+    pub fn nodes(&self) -> Vec<String> {
+        let ruled = self.server_rules.iter().map(|rule| &rule.node);
+        let held = self.down.iter().chain(&self.paused);
+        let nodes = ruled.chain(held).chain(self.injecting.iter().flatten());
+        let mut nodes = Vec::from_iter(BTreeSet::from_iter(nodes.cloned()));
+        name::sort(&mut nodes);
+        nodes
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        let has_rules = !self.link_rules.is_empty() || !self.server_rules.is_empty();
+        self.injecting.is_none() && !has_rules && self.down.is_empty() && self.paused.is_empty()
+    }
+
+    /// Whether the fault keeps this node down, or the server of this process.
+    pub fn keeps_down(&self, node: &str) -> bool {
+        self.down.iter().any(|held| covers(held, node))
+    }
+
+    /// Whether the fault's injection may still act on this node or its server.
+    pub(super) fn is_injecting(&self, node: &str) -> bool {
+        let mut targets = self.injecting.iter().flatten();
+        targets.any(|target| server_of(target) == server_of(node))
+    }
+}
+
+/// Whether `part` is the node `whole`, or one of its processes.
+pub(super) fn covers(whole: &str, part: &str) -> bool {
+    whole == part || whole == server_of(part)
+}
+
+impl fmt::Display for FaultId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "h{}", self.0)
+    }
+}
+
+impl FromStr for FaultId {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<FaultId, Self::Err> {
+        let number = text.strip_prefix('h').and_then(|rest| rest.parse().ok());
+        let id = number.filter(|number| *number > 0).map(FaultId);
+        id.ok_or("expected a fault's id, such as h1; `paxosctl ps` lists them")
+    }
+}
+
+impl From<FaultId> for String {
+    fn from(id: FaultId) -> String {
+        id.to_string()
+    }
+}
+
+impl TryFrom<String> for FaultId {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<FaultId, Self::Error> {
+        text.parse()
+    }
+}
