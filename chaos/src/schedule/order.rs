@@ -78,6 +78,11 @@ pub(crate) fn dependency(plan: &Plan, step: Step, other: Step, stage: Stage) -> 
     if !step.is_heal && !is_triggered && !is_in_background && is_next {
         return Some(Dependency::Procedure);
     }
+    // The chat refuses a change that leaves it without a quorum, and a server that is still starting does not count.
+    let is_server = |node: &String| plan.servers().contains(node);
+    if effect.changes_members() && starts_nodes(other) && other.nodes.iter().any(is_server) {
+        return Some(Dependency::Procedure);
+    }
     // A trigger may hold the shutdown up, and a kill ends a stop.
     let ends_stop = effect == FaultEffect::Kill && other.fault.spec.effect() == FaultEffect::Stop;
     let interrupts = stage == Stage::Shutdown && !starts_nodes(step) && (is_triggered || ends_stop);

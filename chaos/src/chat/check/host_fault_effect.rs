@@ -250,12 +250,19 @@ fn why_clock_unchanged(
             "the clock of {node} runs at a different rate than planned"
         ));
     }
-    // A server that exited meanwhile does not report its final clock offset.
-    let next = generations.next_clock(record)?;
-    let gained = next.before_us - set.after_us;
-    let is_right =
-        gained != 0 && (gained > 0) == (ClockRate::decode(rate_permille) > ClockRate::TRUE);
-    (!is_right).then(|| format!("the clock of {node} gained {}", offset(gained)))
+    // Other faults and restarts set the clock too, so only the drift between two reports counts. A server that exited
+    // meanwhile does not report its final clock offset.
+    generations.next_clock(record)?;
+    let reports = in_range(&record.clocks, generations.from..u64::MAX, |set| {
+        set.generation
+    });
+    let periods = reports
+        .windows(2)
+        .take_while(|pair| pair[0].generation < generations.to);
+    let gains = Vec::from_iter(periods.map(|pair| pair[1].before_us - pair[0].after_us));
+    let is_fast = ClockRate::decode(rate_permille) > ClockRate::TRUE;
+    let is_right = gains.iter().any(|&gain| gain != 0 && (gain > 0) == is_fast);
+    (!is_right).then(|| format!("the clock of {node} gained {}", offset(gains.iter().sum())))
 }
 
 fn describe_clock(

@@ -214,6 +214,11 @@ impl Simulation {
         let run = self.nodes[node].current_run();
         let was_running = deadline_us.is_some() || !self.nodes[node].is_down();
         if !self.nodes[node].is_down() {
+            if deadline_us.is_none() && !self.nodes[node].reported.ready && !self.nodes[node].paused
+            {
+                // A node undergoes one step at a time.
+                return None;
+            }
             self.nodes[node].ending = ExpectedExit::Asked;
             if !self.nodes[node].paused && deadline_us.is_none_or(|it| self.now_us < it) {
                 if deadline_us.is_none() {

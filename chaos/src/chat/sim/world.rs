@@ -438,11 +438,17 @@ impl Simulation {
     }
 
     fn terminate(&mut self, run: ProcessRun) {
+        let node = &self.nodes[run.node];
+        if node.runs == run.number && matches!(node.state, ProcessState::Starting) {
+            // The signal is sent only once the process handles it.
+            return self
+                .queue
+                .schedule(self.now_us + 1000, SimEvent::Terminate(run));
+        }
         match self.running(run).map(|process| &process.kind) {
             Some(ProcessKind::Server(_)) => self.drain_server(run),
             Some(ProcessKind::Balancer(_) | ProcessKind::Client(_)) => self.exit_gracefully(run),
-            // The process had not installed its signal handlers yet.
-            None => self.die(run, "signal 15", Power::Stays),
+            None => {}
         }
     }
 
