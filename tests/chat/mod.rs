@@ -2,6 +2,7 @@
 
 mod chat_window;
 mod client_names;
+mod coinciding_steps;
 mod control;
 mod host_faults;
 mod isolated_chat;
