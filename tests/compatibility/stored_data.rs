@@ -1,6 +1,7 @@
 //! Backward compatibility: data stored by earlier releases still opens completely. `tests/released/README.md` lists the
 //! fixtures.
 
+mod release_1879b1c5;
 mod release_49266763;
 mod release_522dd801;
 mod release_819984cc;

@@ -251,6 +251,7 @@ fn anchors(page: &Path) -> Vec<String> {
 fn relative_links_resolve() {
     let others = [
         "ARCHITECTURE.md",
+        "CHANGELOG.md",
         "plans/README.md",
         "chaos/judge/README.md",
         "cluster/hosts/README.md",
