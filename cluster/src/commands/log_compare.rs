@@ -18,9 +18,9 @@ use crate::program::output::print;
 /// Bytes of a log compared at a time.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// The common prefix of several logs, and their first divergence.
+/// The slots in which several logs agree, and their first divergence.
 pub(super) struct LogComparison {
-    /// End of the identical prefix. The latest chosen slots need not be recorded on every server.
+    /// End of the prefix in which each slot is chosen in at least two logs, and the same in all that have it.
     pub upto: Slot,
     /// Number of distinct messages in the prefix.
     pub messages: u64,
@@ -50,10 +50,21 @@ pub fn log_compare(dirs: &[PathBuf]) -> Result<Exit, Failure> {
     }
     let comparison = compare(&logs)?;
     let (upto, messages) = (comparison.upto, comparison.messages);
-    print(&format!(
-        "identical up to slot {upto}; messages: {messages}\n"
-    ))?;
+    print(&match (upto, &comparison.difference) {
+        (Slot(0), None) => "nothing was compared: no slot is chosen in two logs\n".to_owned(),
+        _ => format!("identical up to slot {upto}; messages: {messages}\n"),
+    })?;
     let Some(difference) = comparison.difference else {
+        for log in &logs {
+            let (server, chosen) = (log.identity.server, log.history.chosen());
+            if chosen < upto {
+                print(&format!("{server} was compared only up to slot {chosen}\n"))?;
+            } else if chosen > upto {
+                print(&format!(
+                    "only {server} has chosen slots after {upto}, so they were not compared\n"
+                ))?;
+            }
+        }
         return Ok(Exit::Success);
     };
     print(&format!("{difference}\n"))?;
@@ -96,36 +107,38 @@ pub(super) fn read(dir: &Path) -> Result<ReadOnlyLog, Failure> {
         .ok_or_else(|| failed(&"the log is empty"))
 }
 
-/// Compares the logs slot by slot.
+/// Compares every slot that at least two of the logs have chosen.
 pub(super) fn compare(logs: &[ReadOnlyLog]) -> Result<LogComparison, Failure> {
     let unreadable = |error: LogError| Failure::Cluster(error.to_string());
-    let chosen = |log: &ReadOnlyLog| log.history.chosen();
-    let shortest = logs.iter().map(chosen).min().unwrap_or(Slot(0));
-    let (first, others) = logs.split_first().expect("a cluster has servers");
     let mut last_seq: BTreeMap<ClientId, u64> = BTreeMap::new();
     let mut comparison = LogComparison {
         upto: Slot(0),
         messages: 0,
         difference: None,
     };
-    while comparison.upto < shortest && comparison.difference.is_none() {
+    while comparison.difference.is_none() {
         let from = comparison.upto.next();
-        let mut values = first.history.read(from, CHUNK_BYTES).map_err(unreadable)?;
-        values.truncate((shortest.0 - comparison.upto.0) as usize);
-        for other in others {
-            let theirs = other.history.read(from, CHUNK_BYTES).map_err(unreadable)?;
-            // Slots beyond the end of a shorter chunk are compared in the next round.
-            values.truncate(theirs.len());
-            let index = values.iter().zip(&theirs).position(|(a, b)| a != b);
-            if let Some(index) = index {
+        let mut chunks = Vec::new();
+        for log in logs.iter().filter(|log| log.history.chosen() >= from) {
+            let values = log.history.read(from, CHUNK_BYTES).map_err(unreadable)?;
+            chunks.push((log.identity.server, values));
+        }
+        // Slots beyond the end of the shortest chunk are compared in the next round.
+        let length = chunks.iter().map(|(_, values)| values.len()).min();
+        let (Some(length), [(first, values), _, ..]) = (length, chunks.as_slice()) else {
+            break;
+        };
+        let mut values = &values[..length];
+        for (other, theirs) in &chunks[1..] {
+            if let Some(index) = values.iter().zip(theirs).position(|(a, b)| a != b) {
                 comparison.difference = Some(Divergence {
                     slot: Slot(from.0 + index as u64),
                     values: [
-                        (first.identity.server, values[index].clone()),
-                        (other.identity.server, theirs[index].clone()),
+                        (*first, values[index].clone()),
+                        (*other, theirs[index].clone()),
                     ],
                 });
-                values.truncate(index);
+                values = &values[..index];
             }
         }
         for command in values.iter().flat_map(Value::commands) {
@@ -189,6 +202,50 @@ mod tests {
         let comparison = compare(&[log(1, &["a", "b", "c"]), log(2, &["a", "b"])]).unwrap();
         assert_eq!((comparison.upto, comparison.messages), (Slot(2), 2));
         assert!(comparison.difference.is_none());
+    }
+
+    /// Compares all triples of logs with up to three slots and two values against the definition.
+    #[test]
+    fn every_slot_that_two_logs_have_chosen_is_compared() {
+        let contents: Vec<Vec<&str>> = (0..=3)
+            .flat_map(|length| (0..1 << length).map(move |bits: usize| (length, bits)))
+            .map(|(length, bits)| {
+                Vec::from_iter((0..length).map(|slot| ["a", "b"][bits >> slot & 1]))
+            })
+            .collect();
+        let count = contents.len();
+        for number in 0..count.pow(3) {
+            let texts = [1, count, count * count].map(|place| &contents[number / place % count]);
+            let in_slot =
+                |index: usize| Vec::from_iter(texts.iter().filter_map(|texts| texts.get(index)));
+            let differs =
+                (0..3).find(|index| in_slot(*index).windows(2).any(|pair| pair[0] != pair[1]));
+            let shared = (0..3).filter(|index| in_slot(*index).len() > 1).count();
+            let comparison =
+                compare(&[log(1, texts[0]), log(2, texts[1]), log(3, texts[2])]).unwrap();
+            let slot = comparison.difference.map(|difference| difference.slot.0);
+            assert_eq!(slot, differs.map(|index| index as u64 + 1), "{texts:?}");
+            assert_eq!(
+                comparison.upto.0,
+                differs.unwrap_or(shared) as u64,
+                "{texts:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn logs_are_compared_beyond_one_chunk_and_the_end_of_a_third() {
+        let text = "x".repeat(Command::MAX_TEXT_BYTES);
+        let same = vec![text.as_str(); 2 * CHUNK_BYTES / text.len()];
+        let ending = |last| [&same[..], &[last]].concat();
+        let logs = [
+            log(1, &same[..3]),
+            log(2, &ending("a")),
+            log(3, &ending("b")),
+        ];
+        let difference = compare(&logs).unwrap().difference.unwrap();
+        assert_eq!(difference.slot.0, same.len() as u64 + 1);
+        assert_eq!(difference.values.map(|(server, _)| server.0), [2, 3]);
     }
 
     #[test]
