@@ -9,6 +9,7 @@ mod isolated_chat;
 mod late_corruption;
 mod log_rollback;
 mod members;
+mod piped_chat;
 pub mod plans;
 mod processes;
 mod robustness;

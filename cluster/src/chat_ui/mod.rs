@@ -67,10 +67,7 @@ pub enum ChatError {
     Input(io::Error),
     #[error("cannot write to standard output: {0}")]
     Output(io::Error),
-    #[error(
-        "{} not acknowledged in time, and may be lost; `paxosctl ps` shows the servers",
-        messages(*count)
-    )]
+    #[error("at least {} not sent or not acknowledged, and may be lost", messages(*count))]
     NotStored { count: usize },
     #[error("the cluster was stopped before {} acknowledged", messages(*unsent))]
     Stopped { unsent: usize },
@@ -90,7 +87,7 @@ fn messages(count: usize) -> String {
 /// Runs the chat until the user leaves, the cluster is stopped, or the input ends and all its messages are stored.
 ///
 /// # Errors
-/// See [`ChatError`]. A broken pipe on stdout is not an error.
+/// See [`ChatError`]. A broken pipe on stdout is an error only if input stayed unsent.
 pub fn run(options: ChatOptions) -> Result<(), ChatError> {
     let dir = options.clusters.cluster_dir(&options.cluster_name);
     let dir = dir.join("chat").join(file_name(&options.name));
@@ -194,11 +191,11 @@ mod tests {
     fn not_stored_error_counts_messages() {
         assert_eq!(
             ChatError::NotStored { count: 1 }.to_string(),
-            "1 message was not acknowledged in time, and may be lost; `paxosctl ps` shows the servers"
+            "at least 1 message was not sent or not acknowledged, and may be lost"
         );
         let many = ChatError::NotStored { count: 7 }.to_string();
         assert!(
-            many.starts_with("7 messages were not acknowledged in time"),
+            many.starts_with("at least 7 messages were not sent"),
             "{many}"
         );
     }

@@ -2,7 +2,10 @@
 //! Notices go to stderr.
 
 use std::io::{self, BufRead, Write};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
+use std::thread;
 use std::time::Duration;
 
 use super::ChatError;
@@ -10,25 +13,49 @@ use super::command::InputLine;
 use super::conversation::{Conversation, Screen, UiEvent};
 use super::render::{DisplayItem, Renderer};
 use super::view::ChatView;
+use crate::program::interrupt::{Interrupt, die_of_ctrl_c};
+use crate::program::output::note;
 
 /// Maximum number of lines read but not yet stored. Further input stays in the pipe.
 const MAX_READ_AHEAD: usize = 256;
 /// Maximum wait without progress, at startup and at the end.
 const STALL_TIMEOUT: Duration = Duration::from_secs(15);
+/// Polling interval for termination signals.
+const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Counts of the input's lines, without empty ones.
+#[derive(Default)]
+struct LineCounts {
+    /// Lines of which at least one byte was read.
+    read: AtomicUsize,
+    /// Acknowledged messages, and valid commands that were executed.
+    done: AtomicUsize,
+}
+
+impl LineCounts {
+    fn unsent(&self) -> usize {
+        let done = self.done.load(Ordering::SeqCst);
+        self.read.load(Ordering::SeqCst) - done
+    }
+}
 
 /// Writes messages and command output to stdout, and notices to stderr.
 pub struct PipeScreen {
     renderer: Renderer,
+    counts: Arc<LineCounts>,
 }
 
 impl PipeScreen {
     pub fn new(renderer: Renderer) -> PipeScreen {
-        PipeScreen { renderer }
+        let counts = Arc::default();
+        PipeScreen { renderer, counts }
     }
 }
 
 impl Screen for PipeScreen {
-    fn show(&mut self, items: &[DisplayItem], _: &ChatView) -> io::Result<()> {
+    fn show(&mut self, items: &[DisplayItem], view: &ChatView) -> io::Result<()> {
+        let done = view.valid_lines() - view.unsent();
+        self.counts.done.store(done, Ordering::SeqCst);
         let mut data = String::new();
         let mut notices = String::new();
         for item in items {
@@ -52,16 +79,57 @@ impl Screen for PipeScreen {
 /// Runs the chat until the input ends and all its messages are stored.
 ///
 /// # Errors
-/// See [`ChatError`].
+/// See [`ChatError`]. However the chat ends, it is an error if any input was not sent and acknowledged.
 pub fn run(
     mut conversation: Conversation<PipeScreen>,
     events: Sender<UiEvent>,
 ) -> Result<(), ChatError> {
     let (grants, granted) = mpsc::channel();
-    std::thread::Builder::new()
-        .name("lines".into())
-        .spawn(move || read_lines(&granted, &events))
+    let interrupt = Interrupt::install()
+        .map_err(|error| ChatError::Input(io::Error::other(error.to_string())))?;
+    let [counts, for_reader, for_signals] =
+        [(); 3].map(|()| Arc::clone(&conversation.screen.counts));
+    let named = |name: &str| thread::Builder::new().name(name.into());
+    named("lines")
+        .spawn(move || read_lines(&granted, &events, &for_reader))
+        .and_then(|_| named("exit").spawn(move || exit_on_signal(&interrupt, &for_signals)))
         .map_err(ChatError::Input)?;
+    let ended = converse(&mut conversation, &grants);
+    let count = counts.unsent();
+    match ended {
+        _ if count == 0 => return ended,
+        Ok(()) => note("invalid lines, and lines after /quit, are dropped"),
+        Err(ChatError::NotStored { .. }) => note("timed out; `paxosctl ps` shows the servers"),
+        Err(ChatError::Stopped { .. }) => note("the cluster was stopped"),
+        Err(error) => note(&error.to_string()),
+    }
+    Err(ChatError::NotStored { count })
+}
+
+/// Ends the process at a signal. The event loop cannot do so, because it may be blocked on a full stdout.
+fn exit_on_signal(interrupt: &Interrupt, counts: &LineCounts) {
+    let signal = loop {
+        match interrupt.signal() {
+            Some(signal) => break signal,
+            None => thread::sleep(SIGNAL_POLL_INTERVAL),
+        }
+    };
+    if let count @ 1.. = counts.unsent() {
+        note(&format!(
+            "interrupted\nerror: {}",
+            ChatError::NotStored { count }
+        ));
+    }
+    if signal == nix::libc::SIGINT {
+        die_of_ctrl_c();
+    }
+    std::process::exit(128 + signal);
+}
+
+fn converse(
+    conversation: &mut Conversation<PipeScreen>,
+    grants: &Sender<()>,
+) -> Result<(), ChatError> {
     // Wait for the backlog first, because commands report on the chat's state.
     while !conversation.view.is_live() && conversation.now() < STALL_TIMEOUT {
         conversation.turn(Some(STALL_TIMEOUT))?;
@@ -87,23 +155,38 @@ pub fn run(
     }
 }
 
-/// Reads one line per grant. Lines end with LF or CRLF; invalid UTF-8 is replaced.
-fn read_lines(granted: &Receiver<()>, events: &Sender<UiEvent>) {
+/// Passes on one line per grant, and reads one line ahead, so that waiting input is counted. Lines end with LF or CRLF;
+/// invalid UTF-8 is replaced.
+fn read_lines(granted: &Receiver<()>, events: &Sender<UiEvent>, counts: &LineCounts) {
     let mut input = io::stdin().lock();
-    let mut bytes = Vec::new();
-    while granted.recv().is_ok() {
-        bytes.clear();
-        let event = match input.read_until(b'\n', &mut bytes) {
-            Ok(0) => UiEvent::InputEnded,
-            Ok(_) => {
-                let text = String::from_utf8_lossy(&bytes);
-                UiEvent::Input(InputLine::parse(text.trim_end_matches(['\n', '\r'])))
-            }
+    let mut has_quit = false;
+    loop {
+        let event = match read_line(&mut input, counts) {
+            Ok(Some(InputLine::Empty)) => continue,
+            Ok(Some(line)) => UiEvent::Input(line),
+            Ok(None) => UiEvent::InputEnded,
             Err(error) => UiEvent::InputFailed(error),
         };
-        let last = !matches!(event, UiEvent::Input(_));
-        if events.send(event).is_err() || last {
+        let is_last = !matches!(event, UiEvent::Input(_));
+        let quits = matches!(event, UiEvent::Input(InputLine::Quit));
+        if has_quit || granted.recv().is_err() || events.send(event).is_err() || is_last {
             return;
         }
+        has_quit = quits;
     }
+}
+
+/// Reads and counts a line; `None` at the end of the input.
+fn read_line(input: &mut impl BufRead, counts: &LineCounts) -> io::Result<Option<InputLine>> {
+    if input.fill_buf()?.is_empty() {
+        return Ok(None);
+    }
+    counts.read.fetch_add(1, Ordering::SeqCst);
+    let mut bytes = Vec::new();
+    input.read_until(b'\n', &mut bytes)?;
+    let line = InputLine::parse(&String::from_utf8_lossy(&bytes));
+    if line == InputLine::Empty {
+        counts.read.fetch_sub(1, Ordering::SeqCst);
+    }
+    Ok(Some(line))
 }

@@ -44,6 +44,7 @@ pub struct ChatView {
     notices: Notices,
     feed: MessageFeed,
     pages: HistoryPager,
+    valid_lines: usize,
     /// Number of messages submitted to the session that have no sequence number yet.
     unsequenced: usize,
     /// Unacknowledged own messages, by sequence number.
@@ -93,6 +94,7 @@ impl ChatView {
             notices: Notices::new(balancer, now),
             feed: MessageFeed::new(me, throttled),
             pages: HistoryPager::new(me),
+            valid_lines: 0,
             unsequenced: 0,
             unsent: BTreeMap::new(),
             reported_unsent_at: None,
@@ -117,6 +119,11 @@ impl ChatView {
     /// Own messages that have not been shown in the chat yet.
     pub fn pending(&self) -> impl Iterator<Item = &str> {
         self.pending.iter().map(|pending| pending.text.as_str())
+    }
+
+    /// Number of messages and valid commands that the user has entered.
+    pub fn valid_lines(&self) -> usize {
+        self.valid_lines
     }
 
     /// Number of own messages that are not yet acknowledged.
@@ -260,6 +267,7 @@ impl ChatView {
 
     /// Handles an input line. [`InputLine::Quit`] is left to the front end.
     pub fn handle_line(&mut self, now: Duration, line: InputLine) -> Vec<ViewEffect> {
+        self.valid_lines += usize::from(!matches!(line, InputLine::Empty | InputLine::Hint(_)));
         let effect = match line {
             InputLine::Empty | InputLine::Quit => return Vec::new(),
             InputLine::Say(text) => {
