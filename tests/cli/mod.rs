@@ -5,4 +5,5 @@ mod command_line;
 mod installed;
 #[cfg(debug_assertions)]
 mod secrets;
+mod suggested_commands;
 mod system_command;

@@ -180,6 +180,36 @@ fn files_are_short() {
     assert_none(&long, "files of more than 600 lines");
 }
 
+/// A statement that formats a command and displays a path probably puts that path into the command.
+#[apply(fast!)]
+fn suggested_commands_quote_their_paths() {
+    let mut found = Vec::new();
+    for (name, text) in ["cluster/src", "chaos/src"]
+        .into_iter()
+        .flat_map(without_tests)
+    {
+        if name == "cluster/src/commands/up.rs" {
+            continue;
+        }
+        for (start, _) in text.match_indices("paxosctl ") {
+            let rest = &text[start..];
+            let command = rest.split(['`', '"']).next().unwrap_or_default();
+            let statement = rest.split(";\n").next().unwrap_or_default();
+            let statement = statement.split("\n\n").next().unwrap_or_default();
+            let has_path = [".display()", ".to_string_lossy()"]
+                .iter()
+                .any(|call| statement.contains(call));
+            if command.contains('{') && has_path && !statement.contains("shell_path(") {
+                found.push(format!("{name}:{}", text[..start].lines().count()));
+            }
+        }
+    }
+    assert_none(
+        &found,
+        "quote the paths of a suggested command with `shell_path`",
+    );
+}
+
 #[apply(fast!)]
 fn no_todo_or_dbg_macros() {
     let files = all_sources();

@@ -76,7 +76,7 @@ pub(crate) use overrides::overrides;
 pub use path_suggestions::nearest;
 pub use project::{Project, is_repository, lint as checkout_lint};
 pub use regression::Regression;
-pub use shell::{join_words, shell_quote};
+pub use shell::{join_words, shell_path, shell_quote};
 pub use time_scale::{MAX_SCALE, MIN_SCALE};
 pub use topology::Topology;
 pub use trigger::{

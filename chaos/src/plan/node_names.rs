@@ -155,8 +155,13 @@ impl NodeNames {
         let clients: Vec<&str> = self.clients.iter().map(String::as_str).collect();
         if self.context == FaultContext::ChatCluster && suggest(name, &clients).is_none() {
             let quoted = shell_quote(name);
+            let option = if name.starts_with('-') {
+                "--name="
+            } else {
+                "--name "
+            };
             let message =
-                format!("{name} is not in the chat now; join with: paxosctl chat --name {quoted}");
+                format!("{name} is not in the chat now; join with: paxosctl chat {option}{quoted}");
             return ParseError::new(0, length, message, "");
         }
         let owner = self.owner();

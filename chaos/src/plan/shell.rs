@@ -3,6 +3,8 @@
 //! No shell runs the commands, so shell syntax such as a pipe is rejected instead of being passed to the program as
 //! text.
 
+use std::path::Path;
+
 use crate::units::ParseError;
 
 /// The hint for a command that needs a shell.
@@ -184,18 +186,40 @@ pub fn join_words(words: &[String]) -> String {
         let fits = |ch: char| is_plain(ch) || ch == '=' && index > 0;
         match !word.is_empty() && word.chars().all(fits) {
             true => word.clone(),
-            false => format!("'{}'", word.replace('\'', r"'\''")),
+            false => single_quoted(word),
         }
     });
     quoted.collect::<Vec<_>>().join(" ")
 }
 
-/// Quotes a word for the shell, if necessary.
+/// Quotes a word of a suggested command for the user's shell, if necessary. The result is safe to print on a terminal.
 pub fn shell_quote(word: &str) -> String {
     let plain = |ch: char| ch.is_alphanumeric() || "/._-+=:,@%".contains(ch);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
+    if paxosctl_text::sanitize(word) != word {
+        // Not every `sh` has the escapes of `$'…'`.
+        let bytes =
+            word.bytes().map(
+                |byte| match byte.is_ascii_alphanumeric() || b"/._".contains(&byte) {
+                    true => char::from(byte).to_string(),
+                    false => format!("\\{byte:03o}"),
+                },
+            );
+        format!("\"$(printf '{}')\"", String::from_iter(bytes))
+    } else if !word.is_empty() && word.chars().all(plain) {
+        word.to_owned()
+    } else {
+        single_quoted(word)
     }
+}
+
+/// Quotes a path with [`shell_quote`]. A path that would be taken for an option gets the prefix `./`.
+pub fn shell_path(path: impl AsRef<Path>) -> String {
+    let path = path.as_ref().to_string_lossy();
+    let prefix = if path.starts_with('-') { "./" } else { "" };
+    shell_quote(&format!("{prefix}{path}"))
+}
+
+fn single_quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 

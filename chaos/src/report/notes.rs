@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::text::{count, sanitize, time, timestamp};
-use crate::plan::shell_quote;
+use crate::plan::shell_path;
 use crate::result::{
     CheckResult, ErrorRow, ReasonCode, RunResult, Verdict, ViolationKind, WriteStall,
 };
@@ -206,7 +206,7 @@ pub(super) fn shrink_command(result: &RunResult) -> Option<String> {
         && result.explanation.is_none()
         && result.check("power-cuts").is_none();
     let dir = result.run_dir.as_ref().filter(|_| is_shrinkable)?;
-    Some(sanitize(&format!("paxosctl shrink {}", shell_quote(dir))))
+    Some(format!("paxosctl shrink {}", shell_path(dir)))
 }
 
 #[cfg(test)]

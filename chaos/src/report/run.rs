@@ -15,7 +15,7 @@ use super::table::{self, ReportTable, Tone};
 use super::text::count;
 use super::{key_events, phrases, run_summary, stacks};
 use crate::check_spec::Tag;
-use crate::plan::shell_quote;
+use crate::plan::shell_path;
 use crate::result::{
     CheckResult, Explanation, Outcome, Reason, RunResult, SCHEMA_VERSION, Verdict, Violation,
     titled,
@@ -95,8 +95,7 @@ impl RunResult {
             let plan =
                 Path::new(self.run_dir.as_deref().unwrap_or_default()).join(Explanation::PLAN_FILE);
             if plan.is_file() {
-                let plan = shell_quote(&plan.display().to_string());
-                let command = format!("paxosctl keep {plan} --name NAME");
+                let command = format!("paxosctl keep {} --name NAME", shell_path(plan));
                 pointers.field(0, "keep as a test", Value::Command(command));
             } else {
                 pointers.field(0, "minimize", Value::Command(command));

@@ -31,6 +31,7 @@ mod triggers;
 use std::time::Duration;
 
 use crate::history::{self, Line, Phase, RunHeader, micros};
+use crate::plan::shell_path;
 pub use crate::plan::shell_quote;
 use crate::plan::{Plan, depends_on_order};
 use crate::record::{Circumstances, Digests, StepDelay};
@@ -130,7 +131,7 @@ pub fn run(
 
 /// The command line that reproduces a run.
 pub fn command(plan: &Plan, seed: u64, mode: ExecutionMode) -> String {
-    let path = shell_quote(&plan.path.display().to_string());
+    let path = shell_path(&plan.path);
     // An external system always runs in isolated hosts.
     let is_implied = mode == ExecutionMode::Isolated && plan.system.needs_supervisor();
     let option = if is_implied { "" } else { mode.option() };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use paxosctl_engine::fault::{FaultKind, HealPolicy, KINDS, ParamType, SelectorKind};
-use paxosctl_engine::plan::parse_duration;
+use paxosctl_engine::plan::{parse_duration, shell_quote};
 use paxosctl_tables::ServerId;
 
 use crate::program::supervisor::FaultId;
@@ -178,8 +178,9 @@ pub(crate) fn link_hint(kind: &FaultKind, nodes: &str) -> String {
         _ => format!("{nodes} <-> rest"),
     };
     format!(
-        "name both ends of the link, and give values as options: paxosctl {} \"{link}\"{options}",
-        command_name(kind)
+        "name both ends of the link, and give values as options: paxosctl {} {}{options}",
+        command_name(kind),
+        shell_quote(&link)
     )
 }
 

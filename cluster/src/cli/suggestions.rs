@@ -10,8 +10,7 @@ use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use paxosctl_engine::fault::{HealPolicy, SelectorKind};
 use paxosctl_engine::plan::closest;
-use paxosctl_engine::run::shell_quote;
-use paxosctl_text::sanitize;
+use paxosctl_engine::plan::shell_path;
 
 use super::inject::{command_name, link_hint, manual_fault_kinds, quoting_hint};
 use super::synonyms;
@@ -105,7 +104,7 @@ fn for_command(parent: &Command, path: &str, typed: &str) -> String {
     }
     let as_plan = Path::new(typed);
     if path.is_empty() && (BuiltIn::find(as_plan).is_some() || plans::file(as_plan).is_some()) {
-        let plan = shell_quote(&sanitize(typed));
+        let plan = shell_path(typed);
         return format!("to run it as a plan: `paxosctl run {plan}`");
     }
     names.retain(|name| !is_destructive(name));

@@ -2,6 +2,7 @@
 
 use nix::unistd::{User, getuid};
 use paxosctl_engine::name;
+use paxosctl_engine::plan::shell_quote;
 
 use crate::program::chat_ui::{self, ChatError, ChatOptions};
 use crate::program::cli::ChatArgs;
@@ -38,7 +39,8 @@ pub fn chat(args: ChatArgs, clusters: Clusters) -> Result<Exit, Failure> {
             }
             Some(name) => format!(
                 "no cluster `{name}` is running in this directory; `paxosctl ps` shows what is running, `paxosctl up \
-                 PLAN -d --name {name}` starts it"
+                 PLAN -d --name {name}` starts it",
+                name = shell_quote(&name)
             ),
         }));
     };

@@ -11,9 +11,9 @@ use paxosctl_engine::chat::trace::{Sequence, TraceEvent, TraceStep, sequence_of_
 use paxosctl_engine::checker::{ParsedHistory, RunChecker};
 use paxosctl_engine::history::FaultStep;
 use paxosctl_engine::plan::Plan;
+use paxosctl_engine::plan::shell_path;
 use paxosctl_engine::report::Timeline;
 use paxosctl_engine::result::{CheckResult, ProgramRun, RunResult, Simulation, Verdict};
-use paxosctl_engine::run::shell_quote;
 use paxosctl_judge::OrderBy;
 use paxosctl_tables::ServerId;
 
@@ -105,8 +105,7 @@ impl<'a> SavedRun<'a> {
         })?;
         result.add(check, &self.history, self.plan);
         // Exploring the same recording again reveals more than a new run would.
-        let dir = self.dir.path().display().to_string();
-        result.command = format!("paxosctl crash {}", shell_quote(&dir));
+        result.command = format!("paxosctl crash {}", shell_path(self.dir.path()));
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use paxosctl_engine::plan::{
-    self, Failpoint, Plan, Project, Regression, Requirement, emit, shell_quote,
+    self, Failpoint, Plan, Project, Regression, Requirement, emit, shell_path,
 };
 use paxosctl_engine::report::{Exploration, wrap_text};
 use paxosctl_engine::result::{Explanation, RunResult, Stack};
@@ -46,12 +46,14 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
     let check = explanation
         .map(|it| it.check.as_str())
         .or(target_check(&result, &shrunk))
-        .ok_or_else(|| Failure::Usage(format!("{} is not a violated run", shown(run.path()))))?;
+        .ok_or_else(|| {
+            Failure::Usage(format!("{} is not a violated run", shell_path(run.path())))
+        })?;
     fs::create_dir_all(&args.into).map_err(|error| Failure::file("create", &args.into, error))?;
     let kept = plan::parse(&path, &test_plan(&shrunk, &shrunk, &args.name)).map_err(|errors| {
         note(&format!(
             "the plan would not work in {}; keep it in a checkout that has its system description",
-            shown(&args.into)
+            shell_path(&args.into)
         ));
         Failure::invalid_plan(errors)
     })?;
@@ -111,7 +113,7 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         .map_err(|error| Failure::file("write", &path, error))?;
     print(&format!(
         "saved {0}\n{reliability}{advice}run it: paxosctl run {0} --regression {1}\n",
-        shown(&path),
+        shell_path(&path),
         test.runs
     ))?;
     warn_about_weaknesses(&shrunk, explanation, stacks);
@@ -131,7 +133,7 @@ fn check_destination(path: &Path, dir: &Path, run: &RunDir) -> Result<(), Failur
     if path.exists() {
         return Err(Failure::Usage(format!(
             "{} already exists; remove it, or choose another --name",
-            shown(path)
+            shell_path(path)
         )));
     }
     let is_inside = std::path::absolute(dir)
@@ -143,7 +145,7 @@ fn check_destination(path: &Path, dir: &Path, run: &RunDir) -> Result<(), Failur
     if is_inside {
         return Err(Failure::Usage(format!(
             "{} is inside the saved run; run `keep` in your project, or use --into",
-            shown(dir)
+            shell_path(dir)
         )));
     }
     Ok(())
@@ -175,10 +177,6 @@ fn warn_about_weaknesses(plan: &Plan, explanation: Option<&Explanation>, stacks:
 
 fn comment(text: &str) -> String {
     text.lines().map(|line| format!("# {line}\n")).collect()
-}
-
-fn shown(path: &Path) -> String {
-    sanitize(&shell_quote(&path.display().to_string()))
 }
 
 /// The saved run that holds the minimized plan.
@@ -214,7 +212,7 @@ fn minimized_run(args: &KeepArgs) -> Result<RunDir, Failure> {
         true => Ok(run),
         false => Err(Failure::Usage(format!(
             "the run has no minimized plan; run `paxosctl shrink {}` first",
-            shown(run.path())
+            shell_path(run.path())
         ))),
     }
 }

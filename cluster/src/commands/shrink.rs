@@ -9,7 +9,7 @@ mod runner;
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::chat::sim::{self, PlantedBug, SimOptions};
-use paxosctl_engine::plan::{Plan, TrafficAction, shell_quote};
+use paxosctl_engine::plan::{Plan, TrafficAction, shell_path};
 use paxosctl_engine::result::{Explanation, FailureSignature, RunResult};
 use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::shrink::{Budget, ShrinkResult, StopReason, shrink, target_check};
@@ -141,7 +141,7 @@ pub(super) fn deterministic(
         Some(_) if !is_verbose && explained.is_dir() => format!(
             "\nminimized: {}\nits explanation: paxosctl report {}\n",
             found.summary,
-            shell_quote(&explained.display().to_string())
+            shell_path(explained)
         ),
         _ => found.text,
     })
@@ -251,7 +251,7 @@ fn describe_plan(
         count(plan.traffic.len(), "traffic item"),
         count(usize::from(plan.cluster.servers), "server"),
         indented(&crate::program::redact::mask_plan(plan)),
-        path = path.display()
+        path = shell_path(path)
     )
 }
 

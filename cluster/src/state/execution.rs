@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::{fs, io};
 
 use paxosctl_engine::plan::Project;
+use paxosctl_engine::plan::shell_path;
 use paxosctl_engine::result::{Replay, Simulation, SimulationGap, Throttling};
-use paxosctl_engine::run::shell_quote;
 use paxosctl_sim::{CHECKPOINT_INTERVAL, GapKind, Summary};
 use serde::{Deserialize, Serialize};
 
@@ -100,10 +100,7 @@ impl Execution {
     }
 
     pub fn replay_command(dir: &RunDir) -> String {
-        format!(
-            "paxosctl run --sim {}",
-            shell_quote(&dir.path().to_string_lossy())
-        )
+        format!("paxosctl run --sim {}", shell_path(dir.path()))
     }
 
     pub fn compare(&self, original: &Execution) -> Replay {

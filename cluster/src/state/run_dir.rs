@@ -7,6 +7,7 @@ use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::name::runs_dir_name;
+use paxosctl_engine::plan::shell_path;
 use paxosctl_tables::name::dir_name;
 
 use super::home;
@@ -96,7 +97,7 @@ impl RunDir {
         let advice = if path.join("cluster.json").is_file() {
             format!(
                 "; `paxosctl log compare {}` compares the logs of a cluster's servers",
-                path.display()
+                shell_path(path)
             )
         } else {
             String::new()
@@ -120,7 +121,7 @@ impl RunDir {
         }
         require_exists(path)?;
         let advice = if run.history().is_file() {
-            format!("; `paxosctl check {}` checks its history", path.display())
+            format!("; `paxosctl check {}` checks its history", shell_path(path))
         } else {
             String::new()
         };

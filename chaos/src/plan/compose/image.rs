@@ -6,7 +6,7 @@ use super::Import;
 use super::file::{Service, display_path, entry, text};
 use super::load::DEFAULT_NAMES;
 use crate::plan::lower::Lowering;
-use crate::plan::shell::join_words;
+use crate::plan::shell_path;
 use crate::system::LocalImage;
 
 /// Whether an image reference is the path of an archive or an OCI layout, which may be followed by `:TAG`.
@@ -63,9 +63,13 @@ impl<'a> Import<'a> {
         let found_by_default = DEFAULT_NAMES.iter().find(|name| Path::new(name).exists());
         let mut words = vec!["docker".to_owned(), "compose".to_owned()];
         if found_by_default.is_none_or(|name| files != [*name]) {
-            words.extend(files.into_iter().flat_map(|file| ["-f".to_owned(), file]));
+            words.extend(
+                files
+                    .into_iter()
+                    .flat_map(|file| ["-f".to_owned(), shell_path(file)]),
+            );
         }
-        join_words(&words) + " build"
+        words.join(" ") + " build"
     }
 }
 

@@ -13,7 +13,7 @@ use crate::plan::files::absolute;
 use crate::plan::lower::{Lowering, Origin};
 use crate::plan::raw::{RawEntry, entries, is_a_description};
 use crate::plan::yaml::{self, YamlNode};
-use crate::plan::{PlanErrors, read_text};
+use crate::plan::{PlanErrors, read_text, shell_path};
 use crate::system::{ClientAccess, ProtocolSpec};
 
 /// The generated files that turn a Compose file into a system under test.
@@ -344,7 +344,7 @@ impl Lowering {
         path: &Path,
         expected: &str,
     ) {
-        let file = paxosctl_text::message(&path.display().to_string());
+        let file = shell_path(path);
         let plan: String = plan("kv.yaml", 3)
             .lines()
             .map(|line| format!("\n    {line}"))

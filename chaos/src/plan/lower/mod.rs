@@ -34,7 +34,7 @@ use super::node_names::NodeNames;
 use super::raw::{RawEntry, RawPlan, RawRegression, RawTraffic, is_a_description};
 use super::script::ScriptLine;
 use super::yaml::{self, Content, YamlNode};
-use super::{DiskKind, Fault, Plan, Regression, Traffic, capabilities};
+use super::{DiskKind, Fault, Plan, Regression, Traffic, capabilities, shell_path};
 use crate::name::{self, is_word_char};
 use crate::system::{Claim, Description, ServerNames, System};
 use crate::workload::Model;
@@ -163,8 +163,9 @@ impl Lowering {
         }
         if is_a_description(root) {
             let help = format!(
-                "refer to it from a plan with `system: {0}`, or check it with `paxosctl system check {0}`",
-                path.file_name().unwrap_or_default().to_string_lossy()
+                "refer to it from a plan with `system: {}`, or check it with `paxosctl system check {}`",
+                path.file_name().unwrap_or_default().to_string_lossy(),
+                shell_path(path)
             );
             let message = "this file is a system description, not a plan";
             self.errors.error_with_help(start, message, help);

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::{Exploration, Finding};
-use crate::plan::shell_quote;
+use crate::plan::shell_path;
 use crate::report::document::{Blocks, Value, Verbosity};
 use crate::report::html::masked_plan;
 use crate::report::text::count;
@@ -139,7 +139,7 @@ impl Exploration {
 
     /// The command that repeats a finding and the command that minimizes it, or else keeps it.
     fn commands(&self, finding: &Finding) -> Vec<(&'static str, String)> {
-        let quoted = |path: &str| shell_quote(&self.path(path));
+        let quoted = |path: &str| shell_path(self.path(path));
         let options = match finding.rate {
             _ if finding.simulation.is_some() => " --sim".to_owned(),
             // On average, that many runs fail three times.

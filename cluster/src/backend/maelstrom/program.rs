@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use paxosctl_engine::plan::shell_path;
 use paxosctl_engine::system::{Command, Description};
 
 use crate::program::backend::common::programs::{find_program, search_path};
@@ -52,7 +53,10 @@ pub fn argv(description: Option<&Description>) -> Result<Vec<OsString>, StartErr
         Err(error) => format!("cannot run {path}: {error}"),
         Ok(file) if file.is_dir() => format!("cannot run {path}: it is a directory"),
         Ok(_) if !crate::program::backend::common::programs::is_program(&program) => {
-            format!("cannot run {path}: it is not executable; to fix it: `chmod +x {path}`")
+            format!(
+                "cannot run {path}: it is not executable; to fix it: `chmod +x {}`",
+                shell_path(&program)
+            )
         }
         Ok(_) => {
             if let Some(reason) = diagnose_exec(&program) {

@@ -10,6 +10,7 @@ mod transactions;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use paxosctl_engine::plan::shell_path;
 use paxosctl_judge::txn;
 
 use crate::program::cli::{CheckArgs, HistoryModel, Output, Report, ReportKind};
@@ -118,7 +119,7 @@ fn reject_directory(file: &Path) -> Result<(), Failure> {
             "{} is a directory, but --model checks a file. To check a saved run, omit --model; to check a run's history as a log, export it first: paxosctl export {} \
              --format edn -o history.edn",
             file.display(),
-            file.display()
+            shell_path(file)
         )));
     }
     Ok(())

@@ -14,8 +14,9 @@ use std::time::{Duration, Instant};
 
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Plan;
+use paxosctl_engine::plan::shell_path;
 use paxosctl_engine::result::Verdict;
-use paxosctl_engine::run::{image_options, shell_quote};
+use paxosctl_engine::run::image_options;
 use paxosctl_engine::system::Description;
 use paxosctl_engine::workload::Model;
 use paxosctl_text::{sanitize, time};
@@ -145,7 +146,7 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
     let options =
         [servers, duration].map(Option::unwrap_or_default).concat() + &image_options(&plan);
     let mut checked = check_run::saved_run(&dir, &plan)?;
-    let system = shell_quote(&args.system.display().to_string());
+    let system = shell_path(&args.system);
     checked.result.command = format!("paxosctl crash {system} --seed {seed}{options}");
     let mut checked = save::finish(&dir, checked, run.truncated)?;
     reports.report_to_ci(&checked.result, &plan);
@@ -191,7 +192,7 @@ fn search(
             || crash.explore(&run.recorded, run.hosts.take(), budget, board),
         );
         if let Err(Failure::Interrupted { .. }) = tried {
-            let dir = shell_quote(&dir.path().display().to_string());
+            let dir = shell_path(dir.path());
             note(&format!(
                 "the recording is saved: `paxosctl crash {dir}` tests its crash states"
             ));
@@ -316,8 +317,11 @@ impl<'a> CrashTest<'a> {
         }
         let reproduce_command = |found: usize| {
             let disks = self.dir.disks().join((first + found).to_string());
-            let words = [self.system, &disks].map(|path| shell_quote(&path.display().to_string()));
-            format!("paxosctl up {} --on {}", words[0], words[1])
+            format!(
+                "paxosctl up {} --on {}",
+                shell_path(self.system),
+                shell_path(disks)
+            )
         };
         let check = tried.check(reproduce_command);
         let text = serde_json::to_string_pretty(&check).expect("it is JSON");

@@ -3,7 +3,7 @@
 //! [`paxosctl_engine::explore`] writes the plans and judges the results. This module runs them.
 
 mod budget;
-mod capacity;
+pub(super) mod capacity;
 mod confirm;
 mod job;
 mod ledger;
@@ -20,8 +20,9 @@ use std::time::{Duration, Instant};
 use paxosctl_engine::explore::{Explorer, PASSING_DIR, Subject};
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan;
+use paxosctl_engine::plan::shell_path;
 use paxosctl_engine::result::Verdict;
-use paxosctl_engine::run::{image_options, shell_quote};
+use paxosctl_engine::run::image_options;
 use paxosctl_engine::system::{BuiltIn, builtin};
 use paxosctl_text::sanitize;
 
@@ -65,7 +66,7 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     report.fingerprint = crc32c::crc32c(identity.as_bytes());
     report.shard = args.shard.map(|arg| [arg.shard.number, arg.shard.of]);
     report.dir = dir.display().to_string();
-    let system = shell_quote(&args.system.display().to_string());
+    let system = shell_path(&args.system);
     let lasts = match args.lasts.as_secs_f64() {
         seconds if seconds % 60.0 == 0.0 => format!("{}m", seconds / 60.0),
         seconds => format!("{seconds}s"),
@@ -181,7 +182,7 @@ fn limits(args: &ExploreArgs) -> String {
     let options = [
         args.continues
             .as_ref()
-            .map(|dir| format!(" --continue {}", shell_quote(&dir.display().to_string()))),
+            .map(|dir| format!(" --continue {}", shell_path(dir))),
         args.runs.map(|runs| format!(" --runs {runs}")),
         args.jobs.map(|jobs| format!(" --jobs {jobs}")),
         args.fail_fast.then(|| " --fail-fast".to_owned()),

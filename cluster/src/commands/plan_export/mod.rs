@@ -12,7 +12,7 @@ use std::path::Path;
 
 use names::ServerRenames;
 use paxosctl_engine::passwords::Passwords;
-use paxosctl_engine::plan;
+use paxosctl_engine::plan::{self, shell_path};
 use paxosctl_engine::system::Description;
 use paxosctl_judge::OrderBy;
 
@@ -74,7 +74,7 @@ pub fn export(
                     1 => "1 fault is".to_owned(),
                     many => format!("{many} faults are"),
                 },
-                path = path.display()
+                path = shell_path(path)
             ));
         }
     }

@@ -5,7 +5,7 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use paxosctl_engine::plan::{Plan, join_words};
+use paxosctl_engine::plan::{Plan, shell_quote};
 use paxosctl_engine::result::{CheckResult, Conclusion, Reason, ReasonCode, RunResult, Verdict};
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
@@ -101,12 +101,12 @@ impl RequiredEvents {
         let arguments = Vec::from_iter(
             std::env::args_os()
                 .skip(1)
-                .map(|it| it.to_string_lossy().into_owned()),
+                .map(|argument| shell_quote(&argument.to_string_lossy())),
         );
         let mut result = RunResult::could_not_run(
             "required-events",
             last.seed,
-            &format!("paxosctl {}", join_words(&arguments)),
+            &format!("paxosctl {}", arguments.join(" ")),
             String::new(),
         );
         (result.system, result.world) = (last.system.clone(), last.world);

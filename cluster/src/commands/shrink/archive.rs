@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use paxosctl_engine::explain::{Sample, SavedRun};
-use paxosctl_engine::plan::{self, Plan, Project, emit, shell_quote};
+use paxosctl_engine::plan::{self, Plan, Project, emit, shell_path};
 use paxosctl_engine::result::{Explanation, RunResult};
 use paxosctl_engine::shrink::flaky::Trace;
 use paxosctl_hosts::remove_all;
@@ -105,10 +105,8 @@ impl FinishedRun {
                 };
             }
         }
-        self.result.set_command(format!(
-            "paxosctl run{flags} {}",
-            shell_quote(&dir.plan().display().to_string())
-        ));
+        self.result
+            .set_command(format!("paxosctl run{flags} {}", shell_path(dir.plan())));
         Ok(save::finish(&dir, check_run::with_history(&dir, self.result)?, None)?.result)
     }
 }

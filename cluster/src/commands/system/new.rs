@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
-use paxosctl_engine::plan::ComposeProject;
+use paxosctl_engine::plan::{ComposeProject, shell_path};
 use paxosctl_text::sanitize;
 
 use crate::program::exit::{Exit, Failure};
@@ -40,7 +40,8 @@ pub fn new(name: &str) -> Result<Exit, Failure> {
     let file = format!("{name}.yaml");
     write_all(&[(&file, &description(name))])?;
     note(&format!(
-        "\nEdit its start command and its client. Then `paxosctl system check --try {file}` runs a smoke test."
+        "\nEdit its start command and its client. Then `paxosctl system check --try {file}` runs a smoke test.",
+        file = shell_path(&file)
     ));
     Ok(Exit::Success)
 }
@@ -58,7 +59,9 @@ pub fn from_compose(project: &ComposeProject, name: Option<&str>) -> Result<Exit
     write_all(&[(&file, &scaffold.description), (&plan, &scaffold.plan)])?;
     note(&format!(
         "\nReview the servers and the client in {file}. `paxosctl system check --try {file}` runs a smoke test, and \
-         `paxosctl run {plan}` kills a server under load."
+         `paxosctl run {plan}` kills a server under load.",
+        file = shell_path(&file),
+        plan = shell_path(&plan)
     ));
     Ok(Exit::Success)
 }

@@ -8,6 +8,7 @@ use std::process::Child;
 use std::time::Duration;
 
 use paxosctl_engine::history::micros;
+use paxosctl_engine::plan::shell_path;
 use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_sim::StoppedProcess;
@@ -111,7 +112,7 @@ pub(in crate::program::commands) fn run(
         "{}\nstopped at {at}; the processes cannot continue\ninspect one: gdb -iex 'set sysroot /' -p PID\n\
          their files and logs: {}\nclean up: paxosctl down {name}\n",
         table(stopped, &pids),
-        dir.nodes().display()
+        shell_path(dir.nodes())
     ))?;
     Ok(Exit::Success)
 }
