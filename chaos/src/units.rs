@@ -49,7 +49,7 @@ pub fn micros(duration: Duration) -> u64 {
 const DAY: u64 = 24 * 60 * 60;
 const YEAR: u64 = 365 * DAY;
 /// The longest duration that a plan may name, except for the jump of a clock.
-const MAX_DURATION: Duration = Duration::from_secs(DAY);
+pub(crate) const MAX_DURATION: Duration = Duration::from_secs(DAY);
 
 /// Parses a duration in plan syntax: `500ms`, `30m`, `1h30m`.
 ///
@@ -127,6 +127,10 @@ fn unlimited_duration(text: &str) -> Result<Duration, ParseError> {
         rest = after;
     }
     // Histories count in whole microseconds.
+    if total_seconds > 0.0 && total_seconds < 1e-6 {
+        let message = format!("`{text}` is too short");
+        return Err(ParseError::whole(text, message, "the minimum is 1us"));
+    }
     Ok(Duration::from_micros((total_seconds * 1e6).round() as u64))
 }
 
@@ -172,6 +176,11 @@ pub(crate) fn share(text: &str) -> Result<f64, ParseError> {
         None => trimmed.parse::<f64>(),
     };
     let (message, suggestion) = match value {
+        // Some probabilities are stored in parts per million.
+        Ok(value) if value > 0.0 && value < 1e-6 => {
+            let message = format!("`{text}` is too small");
+            return Err(ParseError::whole(text, message, "the minimum is 0.0001%"));
+        }
         Ok(value) if value > 0.0 && value <= 1.0 => return Ok(value),
         Ok(_) => ("is out of range", format!("{trimmed}%")),
         Err(_) => ("is not a fraction or percentage", trimmed.replace(',', ".")),
@@ -195,9 +204,11 @@ pub(crate) fn format_share(value: f64) -> String {
     }
 }
 
+/// The most operations per second of a plan's loads.
+pub(crate) const MAX_RATE: f64 = 1e6;
+
 /// Parses a rate into messages per second: `200/s`, `0.5/s`, `50/sec`, `3000/min`.
 pub(crate) fn rate(text: &str) -> Result<f64, ParseError> {
-    const MAX_VALUE: f64 = 1e6;
     let (number, time) = text.split_once('/').unwrap_or((text, ""));
     let seconds = match time.trim().to_ascii_lowercase().as_str() {
         "s" | "sec" | "second" => 1.0,
@@ -213,7 +224,7 @@ pub(crate) fn rate(text: &str) -> Result<f64, ParseError> {
         }
     };
     match number.trim().parse::<f64>() {
-        Ok(number) if number > 0.0 && number / seconds <= MAX_VALUE => Ok(number / seconds),
+        Ok(number) if number > 0.0 && number / seconds <= MAX_RATE => Ok(number / seconds),
         _ => Err(ParseError::whole(
             text,
             format!("`{text}` is not a rate above 0 and up to 1000000/s"),

@@ -3,6 +3,7 @@
 mod bench;
 mod command_line;
 mod installed;
+mod plan_limits;
 #[cfg(debug_assertions)]
 mod secrets;
 mod suggested_commands;

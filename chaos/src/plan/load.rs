@@ -50,6 +50,17 @@ impl Load {
         }
     }
 
+    /// Operations per second, with those of the bursts. `None` for a closed loop.
+    pub fn mean_rate(&self) -> Option<f64> {
+        let bursts = self
+            .burst
+            .map(|burst| f64::from(burst.of) * 1000.0 / burst.every_ms as f64);
+        self.rate
+            .into_iter()
+            .chain(bursts)
+            .reduce(|steady, bursts| steady + bursts)
+    }
+
     /// Converts to the chat client's load configuration.
     pub fn to_chat_load(&self) -> ChatLoad {
         ChatLoad {

@@ -26,6 +26,7 @@ mod disk;
 mod dispatch;
 mod holds;
 mod members;
+mod memory;
 mod network;
 mod node;
 mod panics;
@@ -48,6 +49,7 @@ use paxosctl_node::wal::{Disk, SharedValues};
 use paxosctl_tables::ServerId;
 use rand::RngExt;
 
+pub use memory::check_memory;
 pub use plant::{PlantError, PlantedBug};
 pub use run::{SimulatedRun, check_with_disks, run, run_and_check};
 pub use step::SimStep;

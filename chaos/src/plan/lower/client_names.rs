@@ -1,7 +1,7 @@
 //! Collects the plan's clients and resolves their names.
 
-use super::Lowering;
 use super::traffic::load_name;
+use super::{Lowering, totals};
 use crate::name;
 use crate::plan::Cluster;
 use crate::plan::error::{SourceSpan, did_you_mean};
@@ -17,6 +17,9 @@ impl Lowering {
             _ => self.texts(entry),
         };
         for node in nodes {
+            if !self.add_to(totals::CLIENTS, 1, node.span) {
+                break;
+            }
             let named = self.new_client(node);
             let is_valid = named.is_ok();
             // Keep an invalid name, so that its later use causes no follow-up error.
@@ -56,6 +59,9 @@ impl Lowering {
             };
             let name = name::normalize(raw_name);
             if !clients.iter().any(|client| *client == name) && !joins(&name) {
+                if !self.add_to(totals::CLIENTS, 1, entry.value.span) {
+                    break;
+                }
                 let (Ok(name) | Err(name)) = self.new_client(entry.value);
                 clients.push(name);
             }
@@ -80,20 +86,32 @@ impl Lowering {
         })
     }
 
-    /// Collects all clients of the plan: the initial clients, those that join, and loads.
-    pub(super) fn collect_clients(&mut self, first: &[String], items: &[(SourceSpan, RawTraffic)]) {
+    /// Collects all clients of the plan: the initial clients, those that join, and loads. `None` if they are too many.
+    pub(super) fn collect_clients(
+        &mut self,
+        first: &[String],
+        items: &[(SourceSpan, RawTraffic)],
+    ) -> Option<()> {
         let mut clients = first.to_vec();
-        for (_, item) in items {
-            let joins = item.join.and_then(|join| join.value.text());
-            if let Some(name) = joins.map(name::normalize)
-                && !clients.iter().any(|client| *client == name)
-            {
-                clients.push(name.into_owned());
+        for (span, item) in items {
+            let joins = item
+                .join
+                .and_then(|join| join.value.text())
+                .map(name::normalize);
+            let new = joins.filter(|name| !clients.iter().any(|client| client == name));
+            if !self.add_to(
+                totals::CLIENTS,
+                (new.is_some() || item.load.is_some()).into(),
+                *span,
+            ) {
+                return None;
             }
+            clients.extend(new.map(String::from));
         }
         let loads = items.iter().filter(|(_, item)| item.load.is_some()).count();
         clients.extend((1..=loads).map(load_name));
         self.names.clients = clients;
+        Some(())
     }
 
     /// Resolves a client name, which may be unknown.

@@ -123,10 +123,16 @@ impl Lowering {
             return None;
         };
         let of = self.whole_number(of, 1, MAX_BURST);
-        let every_ms = self.positive_duration(every)?.as_millis().max(1);
+        let interval = self.positive_duration(every)?;
+        if interval.subsec_micros() % 1000 != 0 {
+            let message = "the interval of bursts must be a whole number of milliseconds";
+            self.errors
+                .error_with_help(every.value.span, message, "write at least every: 1ms");
+            return None;
+        }
         Some(Burst {
             of: of? as u32,
-            every_ms: u64::try_from(every_ms).unwrap_or(u64::MAX),
+            every_ms: interval.as_millis() as u64,
         })
     }
 

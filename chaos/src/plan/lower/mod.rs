@@ -19,6 +19,7 @@ mod presence;
 mod scripts;
 mod system;
 mod system_choice;
+mod totals;
 mod traffic;
 mod values;
 mod watch;
@@ -116,6 +117,8 @@ pub(super) struct Lowering {
     role_sizes: Vec<(String, u16, SourceSpan)>,
     /// Relative paths start in the directory of this path: that of the plan, or the root of its `project`.
     path: PathBuf,
+    /// The sum so far of each [`totals::Total`], by its subject.
+    totals: BTreeMap<&'static str, u64>,
 }
 
 impl Lowering {
@@ -141,6 +144,7 @@ impl Lowering {
             has_plan_size: false,
             role_sizes: Vec::new(),
             path: path.to_owned(),
+            totals: BTreeMap::new(),
         }
     }
 
@@ -209,7 +213,7 @@ impl Lowering {
             self.name_added_servers(faults.value);
         }
         // Faults and traffic refer to each other's names: collect them before either is checked.
-        self.collect_clients(clients.as_deref().unwrap_or_default(), &items);
+        self.collect_clients(clients.as_deref().unwrap_or_default(), &items)?;
         let traffic = self.traffic(clients.as_deref(), &items, &lines);
         // If another error leaves the end unknown, avoid follow-up errors.
         let is_end_known = self.errors.count() == errors_before

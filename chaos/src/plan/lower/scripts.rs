@@ -38,6 +38,9 @@ impl Lowering {
             .iter()
             .filter_map(|(_, item)| Some((item.script?, item.at)));
         for (entry, at) in top.map(|top| (top, None)).into_iter().chain(item_scripts) {
+            if !self.add_to(super::totals::SCRIPTS, 1, entry.key.span) {
+                break;
+            }
             let Some(name) = self.text(entry) else {
                 continue;
             };

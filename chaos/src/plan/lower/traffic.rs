@@ -5,7 +5,7 @@ use std::time::Duration;
 use paxosctl_judge::OrderBy;
 
 use super::operations::{self, PreviousItem};
-use super::{Lowering, Script};
+use super::{Lowering, Script, totals};
 use crate::plan::error::SourceSpan;
 use crate::plan::raw::{RawEntry, RawTraffic};
 use crate::plan::script::ScriptLine;
@@ -65,22 +65,42 @@ impl Lowering {
             previous = PreviousItem::Unknown;
             if let Some(once) = once {
                 let times = self.times(item);
+                if !self.count_traffic(&once, times.count, *span) {
+                    return Vec::new();
+                }
                 found.extend((0..times.count).map(|number| once.delayed_by(times.every * number)));
                 previous = PreviousItem::from_item(found.last());
             }
         }
         for (script, lines) in scripts {
-            found.extend(
-                lines
-                    .iter()
-                    .filter_map(|line| self.script_line(script, line)),
-            );
+            for line in lines {
+                if !self.add_to(totals::ACTIONS, 1, line.client_span) {
+                    return Vec::new();
+                }
+                found.extend(self.script_line(script, line));
+            }
         }
+        self.check_loads(&found);
         found.order_by(|item| item.traffic.at);
         if let Some(first) = first {
             self.check_presence(first, &mut found);
         }
         found.into_iter().map(|item| item.traffic).collect()
+    }
+
+    /// Adds an item's repetitions to the plan's totals, and returns whether they fit.
+    fn count_traffic(&mut self, item: &TrafficItem, times: u32, span: SourceSpan) -> bool {
+        let mut bytes = serde_json::to_vec(&item.traffic.what).map_or(0, |json| json.len());
+        if item.seen_by_all.is_some() {
+            bytes += self
+                .names
+                .clients
+                .iter()
+                .map(|name| name.len() + 3)
+                .sum::<usize>();
+        }
+        self.add_to(totals::ACTIONS, times.into(), span)
+            && self.add_to(totals::ACTION_BYTES, bytes as u64 * u64::from(times), span)
     }
 
     fn item(
@@ -240,6 +260,14 @@ impl Lowering {
         }
         let every = self.positive_duration(every);
         match (every, self.whole_number(times, 1, MAX_TIMES)) {
+            (Some(every), Some(count)) if every * (count as u32 - 1) > units::MAX_DURATION => {
+                let (message, help) = (
+                    "the repetitions take more than 24h",
+                    "lower `times` or `every`",
+                );
+                self.errors.error_with_help(times.value.span, message, help);
+                once
+            }
             (Some(every), Some(count)) => Repetition {
                 count: count as u32,
                 every,

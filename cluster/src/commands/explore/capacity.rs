@@ -232,7 +232,7 @@ fn cpu_time() -> Duration {
 }
 
 /// The bytes that can be allocated without swapping, within this process's control group if that has a limit.
-fn available_memory() -> Option<u64> {
+pub(in crate::program::commands) fn available_memory() -> Option<u64> {
     let field = |path: &str, name: &str| -> Option<u64> {
         let text = fs::read_to_string(path).ok()?;
         let rest = text.lines().find_map(|line| line.strip_prefix(name))?;

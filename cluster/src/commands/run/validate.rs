@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 
+use nix::sys::resource::{Resource, getrlimit};
+use paxosctl_engine::chat::sim;
 use paxosctl_engine::plan::{self, Plan, PlanErrors};
 use paxosctl_engine::result::mode_name;
 use paxosctl_engine::under_test::ExecutionMode;
@@ -18,6 +20,7 @@ use crate::program::backend::external::simulation::real_time_refusal;
 use crate::program::backend::external::{check_pinned, pin_images};
 use crate::program::cli::RunArgs;
 use crate::program::commands::check_run::saved_plan;
+use crate::program::commands::explore::capacity::available_memory;
 use crate::program::commands::reporting::Reports;
 use crate::program::exit::{Failure, PlanProblems};
 use crate::program::output::note;
@@ -216,6 +219,13 @@ fn first_runs(args: &RunArgs, regression: Option<u32>) -> Result<Vec<PlannedRun>
                         }
                         mode => mode,
                     };
+                    if mode == ExecutionMode::Simulation && !args.dry_run {
+                        // Growing buffers reserve more address space than they use.
+                        let limit = getrlimit(Resource::RLIMIT_AS)
+                            .map_or(u64::MAX, |(soft, _)| soft / 3 * 2);
+                        let available = available_memory().map_or(limit, |free| free.min(limit));
+                        sim::check_memory(&plan_as_written, available).map_err(Failure::Usage)?;
+                    }
                     firsts.push(PlannedRun {
                         written: plan_as_written.clone(),
                         seed,

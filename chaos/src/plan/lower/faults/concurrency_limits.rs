@@ -13,7 +13,7 @@ use crate::fault::{
     Selector,
 };
 use crate::plan::error::SourceSpan;
-use crate::plan::lower::Lowering;
+use crate::plan::lower::{Lowering, totals};
 use crate::plan::{Fault, RandomFaults};
 use crate::units::format_duration;
 
@@ -25,6 +25,7 @@ pub(super) struct ActivePeriod {
     span: SourceSpan,
     from: Duration,
     until: Duration,
+    firings: u64,
     faults: u64,
     rules: u64,
 }
@@ -36,6 +37,7 @@ impl Lowering {
             span,
             from: fault.at,
             until: until.unwrap_or(Duration::MAX),
+            firings: fault.times.into(),
             faults: 1,
             rules: self.rule_count(&fault.spec),
         }
@@ -57,13 +59,17 @@ impl Lowering {
             span,
             from: random.at,
             until: random.at + random.lasts,
+            firings: (random.lasts.as_secs_f64() / mean(random.every)).ceil() as u64,
             faults: overlap,
             rules: if has_rules { 2 * overlap } else { 0 },
         }
     }
 
-    /// Rejects the first fault that exceeds the limit.
+    /// Rejects the first fault that exceeds this limit, or a total of the plan.
     pub(super) fn check_concurrency(&mut self, mut all: Vec<ActivePeriod>) {
+        for period in &all {
+            self.add_to(totals::FIRINGS, period.firings, period.span);
+        }
         all.retain(|period| period.rules > 0);
         all.order_by(|period| period.from);
         let mut ends: Vec<&ActivePeriod> = all.iter().collect();
@@ -86,6 +92,11 @@ impl Lowering {
                 );
                 return;
             }
+            self.add_to(
+                totals::RULES,
+                period.firings.saturating_mul(rule_count),
+                period.span,
+            );
         }
     }
 

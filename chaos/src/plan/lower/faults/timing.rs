@@ -101,9 +101,23 @@ impl Lowering {
                 .checked_sub(at?)?
                 .checked_sub(lasts.unwrap_or_default())?;
             let more = remaining.as_micros().checked_div(every?.as_micros())?;
-            Some((more as u64 + 1).min(MAX_TIMES))
+            Some(more as u64 + 1)
         };
-        (every, times.or_else(fitting).unwrap_or(1) as u32)
+        let times = times
+            .or_else(|| fitting().filter(|_| raw.times.is_none()))
+            .unwrap_or(1);
+        if let Some(entry) = raw.every
+            && times > MAX_TIMES
+        {
+            let message = format!("the fault would fire {times} times; the maximum is {MAX_TIMES}");
+            self.errors.error_with_help(
+                entry.value.span,
+                message,
+                "make `every` longer, or set `times`",
+            );
+            return (every, 1);
+        }
+        (every, times as u32)
     }
 
     /// Rejects a repetition whose injections begin before the previous injection has healed.
