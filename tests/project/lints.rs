@@ -188,9 +188,6 @@ fn suggested_commands_quote_their_paths() {
         .into_iter()
         .flat_map(without_tests)
     {
-        if name == "cluster/src/commands/up.rs" {
-            continue;
-        }
         for (start, _) in text.match_indices("paxosctl ") {
             let rest = &text[start..];
             let command = rest.split(['`', '"']).next().unwrap_or_default();

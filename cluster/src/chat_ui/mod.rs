@@ -140,7 +140,9 @@ fn chat(options: &ChatOptions, dir: &Path) -> Result<(), ChatError> {
     // Nodes that are merely down may come back. A different balancer address means that the cluster was started anew.
     let is_stopped = move || {
         let state = clusters.read(&name);
-        state.is_ok_and(|state| state.is_none_or(|cluster| cluster.balancer != balancer))
+        state.is_ok_and(|state| {
+            state.is_none_or(|cluster| cluster.balancer != balancer || !cluster.is_up())
+        })
     };
     let conversation = Conversation::new(client, receiver, started, view, Box::new(is_stopped));
     if terminal {

@@ -9,7 +9,7 @@ use paxosctl_engine::fault::{FaultKind, HealPolicy, KINDS, ParamType, SelectorKi
 use paxosctl_engine::plan::{parse_duration, shell_quote};
 use paxosctl_tables::ServerId;
 
-use crate::program::supervisor::FaultId;
+use crate::program::state::FaultId;
 
 /// Selects the cluster that a command acts on.
 #[derive(Debug, Args)]

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::name::runs_dir_name;
-use paxosctl_engine::plan::{DiskKind, Plan};
+use paxosctl_engine::plan::{DiskKind, Plan, shell_path};
 use paxosctl_tables::ServerId;
 
 use super::{down, ps, watch};
@@ -57,7 +57,7 @@ impl UpRequest {
         if plan.system.maelstrom().is_some() {
             return Err(Failure::Usage(format!(
                 "`up` does not support Maelstrom nodes, which exist only during a run; use `paxosctl run {}`",
-                args.plan.display()
+                shell_path(&args.plan)
             )));
         }
         let server_dirs = args.on.as_deref().map(count_server_dirs).transpose()?;

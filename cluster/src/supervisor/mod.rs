@@ -25,7 +25,7 @@ pub use connection::{ACTION_TIMEOUT, Connection, INTERRUPT_GRACE, killed_message
 pub use daemonize::{SupervisorSlot, run_detached};
 pub use dashboard_feed::DashboardData;
 pub use external::SupervisedExternal;
-pub use faults::{FaultCategory, FaultId, ManualFault};
+pub use faults::{FaultCategory, ManualFault};
 pub use publish::{PortMapping, Publisher};
 pub use rpc::{
     ClusterStatus, DiskSupport, FaultAction, FaultRequest, HealScope, Report, Request, Response,

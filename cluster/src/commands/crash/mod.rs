@@ -318,7 +318,7 @@ impl<'a> CrashTest<'a> {
         let reproduce_command = |found: usize| {
             let disks = self.dir.disks().join((first + found).to_string());
             format!(
-                "paxosctl up {} --on {}",
+                "paxosctl up {} --name crash-state --fresh --on {}",
                 shell_path(self.system),
                 shell_path(disks)
             )

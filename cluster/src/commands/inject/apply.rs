@@ -22,10 +22,10 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::note;
 use crate::program::randomness::default_seed;
-use crate::program::state::{Clusters, RawFault};
+use crate::program::state::{Clusters, FaultId, RawFault};
 use crate::program::supervisor::{
-    ACTION_TIMEOUT, Connection, FaultAction, FaultId, FaultRequest, HealScope, INTERRUPT_GRACE,
-    Report, Request, Response,
+    ACTION_TIMEOUT, Connection, FaultAction, FaultRequest, HealScope, INTERRUPT_GRACE, Report,
+    Request, Response,
 };
 
 /// Time allowed for a selector to resolve, as in a run: a leader election may be in progress.

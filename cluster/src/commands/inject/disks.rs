@@ -11,7 +11,8 @@ use super::outcome::Outcome;
 use crate::program::clock::monotonic;
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
-use crate::program::supervisor::{DiskSupport, FaultId};
+use crate::program::state::FaultId;
+use crate::program::supervisor::DiskSupport;
 
 /// Time to wait for a disk fault to crash a server. A server that does not write is unaffected.
 const CRASH_TIMEOUT: Duration = Duration::from_secs(2);

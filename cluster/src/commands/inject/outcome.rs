@@ -4,7 +4,8 @@ use serde::Serialize;
 
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::{note, print};
-use crate::program::supervisor::{FaultId, Report, Step};
+use crate::program::state::FaultId;
+use crate::program::supervisor::{Report, Step};
 
 /// Everything that one command did.
 #[derive(Debug, Default, Serialize)]

@@ -3,7 +3,8 @@
 use serde::Serialize;
 
 use super::StatusReport;
-use crate::program::supervisor::{FaultCategory, FaultId, PortMapping};
+use crate::program::state::FaultId;
+use crate::program::supervisor::{FaultCategory, PortMapping};
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct ClusterJson {

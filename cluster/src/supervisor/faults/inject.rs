@@ -23,7 +23,7 @@ impl FaultOwner {
         request: FaultRequest,
         responder: Responder,
     ) {
-        self.last_id.0 += 1;
+        self.last_id = self.last_id.next();
         responder.send(Response::Accepted(self.last_id));
         self.queued.push((self.last_id, request, responder));
         self.settle(system);

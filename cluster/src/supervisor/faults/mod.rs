@@ -26,11 +26,11 @@ use super::rpc::{FaultRequest, HealScope, Report, Response, Step};
 use super::system::SupervisedSystem;
 use crate::program::clock::monotonic;
 use crate::program::output::note;
-use crate::program::state::{Clusters, FaultRecord, RecordHeader};
+use crate::program::state::{Clusters, FaultId, FaultRecord, RecordHeader};
 use jobs::{Job, Operation};
 use members::Reconfiguration;
 use table::covers;
-pub use table::{FaultCategory, FaultId, ManualFault};
+pub use table::{FaultCategory, ManualFault};
 
 pub(super) struct FaultOwner {
     clusters: Clusters,

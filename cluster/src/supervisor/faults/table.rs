@@ -1,20 +1,13 @@
 //! The manual faults in force.
 
 use std::collections::BTreeSet;
-use std::fmt;
-use std::str::FromStr;
 
 use paxosctl_engine::name::{self, server_of};
 use paxosctl_tables::internal::ServerRule;
 use paxosctl_tables::link::Rule;
 use serde::{Deserialize, Serialize};
 
-use crate::program::state::FaultRecord;
-
-/// Identifies a manual fault from `up` to `down`: `h1`, `h2`, …
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
-pub struct FaultId(pub(super) u64);
+use crate::program::state::{FaultId, FaultRecord};
 
 /// The part of a cluster that a fault affects.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,34 +73,4 @@ impl ManualFault {
 /// Whether `part` is the node `whole`, or one of its processes.
 pub(super) fn covers(whole: &str, part: &str) -> bool {
     whole == part || whole == server_of(part)
-}
-
-impl fmt::Display for FaultId {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "h{}", self.0)
-    }
-}
-
-impl FromStr for FaultId {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<FaultId, Self::Err> {
-        let number = text.strip_prefix('h').and_then(|rest| rest.parse().ok());
-        let id = number.filter(|number| *number > 0).map(FaultId);
-        id.ok_or("expected a fault's id, such as h1; `paxosctl ps` lists them")
-    }
-}
-
-impl From<FaultId> for String {
-    fn from(id: FaultId) -> String {
-        id.to_string()
-    }
-}
-
-impl TryFrom<String> for FaultId {
-    type Error = &'static str;
-
-    fn try_from(text: String) -> Result<FaultId, Self::Error> {
-        text.parse()
-    }
 }
