@@ -112,15 +112,17 @@ pub fn lines_from(path: &Path, offset: u64, max_bytes: u64) -> Vec<String> {
 
 /// A request to the watcher's thread.
 enum Request<Key> {
-    Follow(Key, Tail, WatchDescriptor),
+    Follow(Key, Tail, Option<WatchDescriptor>),
     /// Read every file, and then drop the sender.
     CatchUp(Sender<()>),
+    StopWatching,
 }
 
 /// One thread that follows any number of growing files.
 #[derive(Debug)]
 pub struct FileWatcher<Key> {
-    inotify: Arc<Inotify>,
+    /// `None` once files are read only on demand.
+    inotify: Option<Arc<Inotify>>,
     requests: Option<Sender<Request<Key>>>,
     wake: UnixStream,
     thread: Option<JoinHandle<()>>,
@@ -145,14 +147,14 @@ impl<Key: Clone + Send + 'static> FileWatcher<Key> {
         let thread = thread::Builder::new()
             .name("watcher".into())
             .spawn(move || {
-                if let Err(error) = watch(&watching, woken, &incoming, &mut lines) {
+                if let Err(error) = watch(watching, woken, &incoming, &mut lines) {
                     crate::program::output::note(&format!(
                         "warning: the nodes' files are no longer watched: {error}"
                     ));
                 }
             })?;
         Ok(FileWatcher {
-            inotify,
+            inotify: Some(inotify),
             requests: Some(requests),
             wake,
             thread: Some(thread),
@@ -165,8 +167,9 @@ impl<Key: Clone + Send + 'static> FileWatcher<Key> {
     /// The system has no inotify watch left, or the file is gone.
     pub fn follow(&mut self, key: Key, tail: Tail, path: &Path) -> io::Result<()> {
         // Add the watch before the first read, so that no write is missed.
-        let watch = (self.inotify)
-            .add_watch(path, AddWatchFlags::IN_MODIFY)
+        let watch = (self.inotify.as_ref())
+            .map(|inotify| inotify.add_watch(path, AddWatchFlags::IN_MODIFY))
+            .transpose()
             .map_err(explain_limit)?;
         self.request(Request::Follow(key, tail, watch));
         Ok(())
@@ -177,6 +180,16 @@ impl<Key: Clone + Send + 'static> FileWatcher<Key> {
         let (done, is_done) = channel();
         self.request(Request::CatchUp(done));
         let _ = is_done.recv();
+    }
+
+    /// From now on, reads the files only in [`FileWatcher::catch_up`], so that a write wakes nobody.
+    pub fn stop_watching(&mut self) {
+        self.inotify = None;
+        self.request(Request::StopWatching);
+    }
+
+    pub fn is_watching(&self) -> bool {
+        self.inotify.is_some()
     }
 
     fn request(&mut self, request: Request<Key>) {
@@ -213,19 +226,18 @@ impl<Key> Drop for FileWatcher<Key> {
 }
 
 fn watch<Key>(
-    inotify: &Inotify,
+    inotify: Arc<Inotify>,
     mut woken: UnixStream,
     incoming: &Receiver<Request<Key>>,
     lines: &mut impl FnMut(&Key, &mut Tail) -> bool,
 ) -> io::Result<()> {
+    let mut inotify = Some(inotify);
     let mut files: Vec<(Key, Tail)> = Vec::new();
     // Watch descriptors are assigned in ascending order, one per file.
     let mut watches = Vec::new();
     loop {
-        let mut ready = [
-            PollFd::new(inotify.as_fd(), PollFlags::POLLIN),
-            PollFd::new(woken.as_fd(), PollFlags::POLLIN),
-        ];
+        let fds = inotify.iter().map(AsFd::as_fd).chain([woken.as_fd()]);
+        let mut ready = Vec::from_iter(fds.map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
         match poll(&mut ready, PollTimeout::NONE) {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(error) => return Err(error.into()),
@@ -244,14 +256,18 @@ fn watch<Key>(
                     if !lines(&key, &mut tail) {
                         return Ok(());
                     }
-                    watches.push(watch);
+                    watches.extend(watch);
                     files.push((key, tail));
                 }
+                Ok(Request::StopWatching) => inotify = None,
                 Err(TryRecvError::Empty) => break,
                 Err(TryRecvError::Disconnected) => return Ok(()),
             }
         }
 
+        let Some(inotify) = &inotify else {
+            continue;
+        };
         let events = match inotify.read_events() {
             Ok(events) => events,
             Err(Errno::EAGAIN | Errno::EINTR) => continue,

@@ -239,6 +239,9 @@ impl ChatBackend {
 
     /// Collects all reports and polls every process.
     fn pump(&mut self) {
+        if !self.watcher.is_watching() {
+            self.watcher.catch_up();
+        }
         self.handle_reports();
         for index in 0..self.nodes.len() {
             let node = &mut self.nodes[index];

@@ -19,6 +19,8 @@ impl ChatBackend {
         self.nodes.retain_mut(|node| !node.has_left());
         (self.interrupt, self.cpu) = (Interrupt::default(), None);
         self.inbox.clear();
+        // Waking for every event would take CPU time from the servers.
+        self.watcher.stop_watching();
     }
 
     /// The nodes and their states.
