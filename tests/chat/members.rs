@@ -58,12 +58,15 @@ fn server_file(workdir: &Workdir, server: &str, file: &str) -> PathBuf {
 
 /// Sends SIGKILL to the server's PID from the cluster state, and waits for it to exit.
 fn kill_server(workdir: &Workdir, server: &str) {
-    let state = fs::read(workdir.path().join(".paxosctl/clusters/live/state.json"));
-    let state: Value = serde_json::from_slice(&state.expect("a state")).expect("JSON");
-    let mut nodes = state["nodes"].as_array().expect("nodes").iter();
-    let node = nodes.find(|node| node["name"] == server).expect(server);
-    let pid = node["pid"].as_u64().expect("a pid") as i32;
-    kill(Pid::from_raw(pid), Signal::SIGKILL).expect("it runs");
+    // A replacement in progress may be restarting the server.
+    let pid = wait_until("the server runs", || {
+        let state = fs::read(workdir.path().join(".paxosctl/clusters/live/state.json"));
+        let state: Value = serde_json::from_slice(&state.expect("a state")).expect("JSON");
+        let mut nodes = state["nodes"].as_array().expect("nodes").iter();
+        let node = nodes.find(|node| node["name"] == server).expect(server);
+        let pid = node["pid"].as_u64().expect("a pid") as i32;
+        kill(Pid::from_raw(pid), Signal::SIGKILL).ok().map(|()| pid)
+    });
     wait_until("it is gone", || (!is_alive(pid as u32)).then_some(()));
 }
 

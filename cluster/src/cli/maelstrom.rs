@@ -38,7 +38,7 @@ pub struct MaelstromArgs {
     #[arg(long, value_name = "FILE", hide = true)]
     pub nodes_file: Option<PathBuf>,
     /// Duration of the workload, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 60.0, value_parser = parse_positive)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 60.0, value_parser = parse_seconds)]
     pub time_limit: f64,
     /// Total requests per second; with 0, nodes get only the final requests
     #[arg(long, value_name = "RATE", default_value_t = 5.0, value_parser = parse_rate)]
@@ -59,7 +59,7 @@ pub struct MaelstromArgs {
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     pub nemesis: Vec<String>,
     /// Approximate time between nemesis operations, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 10.0, value_parser = parse_positive)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 10.0, value_parser = parse_seconds)]
     pub nemesis_interval: f64,
     /// Comma-separated isolation levels to check
     #[arg(
@@ -192,6 +192,13 @@ fn parse_positive(text: &str) -> Result<f64, String> {
     number
         .filter(|number| number.is_finite() && *number > 0.0)
         .ok_or_else(|| "expected a number above 0".to_owned())
+}
+
+fn parse_seconds(text: &str) -> Result<f64, String> {
+    let seconds = parse_positive(text)
+        .ok()
+        .filter(|seconds| *seconds >= 0.001);
+    seconds.ok_or_else(|| "expected a number of seconds, 0.001 or above".to_owned())
 }
 
 fn parse_rate(text: &str) -> Result<f64, String> {

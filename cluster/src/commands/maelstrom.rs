@@ -269,7 +269,7 @@ fn expect_yaml(args: &MaelstromArgs) -> String {
 }
 
 fn milliseconds(seconds: f64) -> u64 {
-    ((seconds * 1000.0) as u64).max(1)
+    (seconds * 1000.0).round() as u64
 }
 
 /// The program's absolute path, since the plan is saved elsewhere. A bare name is looked up in the current directory

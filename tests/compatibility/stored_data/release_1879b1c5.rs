@@ -157,25 +157,28 @@ fn the_state_of_a_killed_chat_opens() {
     state["boot"] = json!(read(&workdir, "/proc/sys/kernel/random/boot_id").trim());
     state["host"] = json!(read(&workdir, "/proc/sys/kernel/hostname").trim());
     state["pid_namespace"] = json!(fs::read_link("/proc/self/ns/pid").expect("a link"));
-    // The arguments of nodes are stored as lists of bytes.
-    let as_bytes = |path: &str| Vec::from_iter(path.bytes().map(|byte| byte.to_string())).join(",");
-    let here = workdir.path().to_str().expect("a UTF-8 path");
-    workdir.write_file(
-        STATE,
-        &state
-            .to_string()
-            .replace(&as_bytes(MADE_IN), &as_bytes(here)),
-    );
+    workdir.write_file(STATE, &state.to_string());
     let ps = workdir.run(&["ps", "killed"]);
+    assert!(
+        ps.expect_code(0)
+            .stderr
+            .contains("`paxosctl up` starts it again")
+    );
     let exported = workdir.run(&["plan", "export", "--cluster", "killed"]);
     for fault in ["partition s1 | rest", "slow_disk s2 by 10ms"] {
-        for output in [&ps, &exported] {
-            assert!(
-                output.expect_code(0).stdout.contains(fault),
-                "{}",
-                output.stdout
-            );
-        }
+        assert!(
+            exported.expect_code(0).stdout.contains(fault),
+            "{}",
+            exported.stdout
+        );
+    }
+    // The faults that were in force do not return with the data.
+    for line in [
+        "up -d --name killed",
+        "heal --wait --cluster killed",
+        "down killed",
+    ] {
+        workdir.run(&Vec::from_iter(line.split(' '))).expect_code(0);
     }
     let compared = workdir.run(&["log", "compare", ".paxosctl/clusters/killed"]);
     assert!(compared.expect_code(0).stdout.contains("messages: 2"));

@@ -68,8 +68,15 @@ fn results_are_written_as_stored() {
     for (file, text) in stored("result.json", SAVED_RUNS) {
         let result = RunResult::from_json(&text).expect(&file);
         let mut written = serde_json::to_value(&result).expect("JSON");
-        // That release had no titles for these checks.
         for check in written["checks"].as_array_mut().expect("checks") {
+            // That release had no typed violations, which the reader derives.
+            for violation in check["violations"].as_array_mut().expect("violations") {
+                violation
+                    .as_object_mut()
+                    .expect("a violation")
+                    .remove("kind");
+            }
+            // Nor had it titles for these checks.
             if ["aborted-read", "poll-skip", "nonmonotonic-poll"]
                 .iter()
                 .any(|name| check["property"] == *name)

@@ -57,8 +57,6 @@ impl FaultOwner {
         let Some(change) = &mut self.reconfiguration else {
             return;
         };
-        // Other commands must find a joining server. A failure is reported when the change ends.
-        let _ = system.save_state(&self.clusters);
         let queued = self.queued.iter();
         let mut queued =
             queued.filter(|(_, request, _)| matches!(request.action, FaultAction::Members(_)));

@@ -134,6 +134,8 @@ impl FaultOwner {
             let view = system.view();
             self.release_running_nodes(&view);
             has_moved |= self.advance_operations(system, &view) || self.begin_queued(system, &view);
+            // Other commands must find new processes at once. A failure is reported when an operation ends.
+            let _ = system.save_state(&self.clusters);
         }
         self.drop_ended_faults();
     }
