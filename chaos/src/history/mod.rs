@@ -11,6 +11,8 @@ mod interval_index;
 mod names;
 pub mod output_index;
 mod process_index;
+#[cfg(test)]
+mod process_scan;
 mod process_states;
 mod read;
 mod run_record;
