@@ -226,7 +226,7 @@ fn up_on_a_running_cluster_prints_hints() {
     up.expect_code(3);
     for hint in [
         "is already running",
-        "paxosctl chat --cluster chat",
+        "an earlier release of paxosctl runs it",
         "paxosctl down chat",
     ] {
         assert!(up.stderr.contains(hint), "{}", up.stderr);

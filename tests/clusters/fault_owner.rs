@@ -299,3 +299,69 @@ fn only_fresh_replaces_a_cluster_s_data() {
         workdir.run(&["down"]).expect_code(0);
     }
 }
+
+/// A server with two processes, which exit at their start while the file `broken` exists.
+const TWO_PROCESSES: &str = r#"
+version: 1
+name: pair
+servers:
+  count: 1
+  start:
+    store: "sh -c 'test ! -e {here}/broken && exec sleep 1000'"
+    proxy: "sleep 1000"
+  ready: {run: "test ! -e {here}/broken"}
+clients: {speaks: redis, port: 7000}
+workloads: [register]
+"#;
+
+#[apply(fast!)]
+fn heal_of_a_server_spares_its_held_process_and_reports_a_failed_start() {
+    require(&[Need::Hosts]);
+    let workdir = Workdir::new();
+    workdir.write_file("pair.yaml", TWO_PROCESSES);
+    run(&workdir, "up pair.yaml -d", 0);
+    run(&workdir, "kill s1/proxy", 0);
+    assert_eq!(
+        run(&workdir, "kill s1 --for 1ms", 0)["healed"],
+        json!(["h2"])
+    );
+    assert_eq!(state(&workdir, "s1"), "partly up");
+    assert_eq!(fault_ids(&workdir), json!(["h1"]));
+    run(&workdir, "heal --id h1", 0);
+    assert_eq!(state(&workdir, "s1"), "up");
+    let exported = workdir.run(&["plan", "export"]);
+    assert!(
+        !exported.expect_code(0).stdout.contains("never healed"),
+        "{exported:?}"
+    );
+
+    workdir.write_file("broken", "");
+    let failed = run(&workdir, "kill s1 --for 1ms", 3);
+    assert!(
+        failed["error"]
+            .to_string()
+            .contains("s1/store exited before it was ready"),
+        "{failed}"
+    );
+}
+
+#[apply(fast!)]
+fn repeated_membership_change_is_exported_once() {
+    let workdir = chat();
+    run(&workdir, "pause s2,s3", 0);
+    let adds = [(); 2].map(|()| workdir.command(&["add", "s4"]).spawn().expect("it starts"));
+    wait_until("both are requested", || {
+        let late = run(&workdir, "heal balancer --wait --timeout 1ms", 3);
+        (late["missing"].to_string().matches("`add s4`").count() == 2).then_some(())
+    });
+    run(&workdir, "heal --wait", 0);
+    for add in adds {
+        wait_for_exit(add).expect_code(0);
+    }
+    let exported = workdir.run(&["plan", "export"]);
+    assert_eq!(
+        exported.expect_code(0).stdout.matches("add: ").count(),
+        1,
+        "{exported:?}"
+    );
+}

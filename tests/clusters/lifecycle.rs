@@ -254,7 +254,7 @@ fn up_ps_and_down() {
     assert!(check.stderr.contains("log compare"), "{}", check.stderr);
     let compared = workdir.run(&["log", "compare", dir]);
     compared.expect_code(0);
-    let expected = ["s3: chosen up to slot ", "identical up to slot "];
+    let expected = ["s3: chosen up to slot 0", "nothing was compared"];
     for expected in expected {
         assert!(compared.stdout.contains(expected), "{}", compared.stdout);
     }

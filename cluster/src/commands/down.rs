@@ -48,10 +48,7 @@ fn stop_cluster(clusters: &Clusters, name: &str) -> Result<(), Failure> {
         note(&format!("nothing is running under the name `{name}`"));
         return Ok(());
     };
-    let data = match &cluster {
-        AnyCluster::Chat(chat) => chat.nodes_dir(),
-        AnyCluster::Kept(external) => external.nodes.clone(),
-    };
+    let data = cluster.data_dir();
     clusters.require_visible(&cluster)?;
     let was_up = cluster.is_up();
     stop(clusters, &cluster)?;

@@ -50,7 +50,7 @@ pub(super) fn show(clusters: &Clusters, name: Option<&str>, json: bool) -> Resul
     let supervisor = Connection::open(clusters, &cluster, &Interrupt::default());
     let status = match supervisor.and_then(|mut supervisor| supervisor.status()) {
         Err(_) if !cluster.is_up() => {
-            note(&killed_message(cluster.name()));
+            note(&killed_message(&cluster));
             return nothing_running();
         }
         status => status?,

@@ -188,12 +188,15 @@ pub(super) fn refuse_if_up(clusters: &Clusters, name: &str) -> Result<(), Failur
     };
     clusters.require_visible(&cluster)?;
     if !cluster.is_up() {
+        let data = cluster.data_dir();
         note(&format!(
-            "the processes of an earlier cluster `{name}` are gone; starting it again"
+            "the processes of an earlier cluster `{name}` are gone; its data is in {}",
+            data.display()
         ));
         return down::stop(clusters, &cluster);
     }
     let usage = match cluster {
+        _ if !cluster.is_current() => "an earlier release of paxosctl runs it".to_owned(),
         AnyCluster::Chat(_) => format!("`paxosctl chat --cluster {name}` joins it"),
         AnyCluster::Kept(_) => format!("`paxosctl ps {name}` shows it"),
     };

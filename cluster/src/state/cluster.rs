@@ -270,6 +270,11 @@ impl Clusters {
     /// # Errors
     /// Another command holds the lock.
     pub fn lock(&self, name: &str) -> Result<Lock, Failure> {
+        self.try_lock(name)?.ok_or_else(|| locked(name))
+    }
+
+    /// `None` if another command holds the lock.
+    fn try_lock(&self, name: &str) -> Result<Option<Lock>, Failure> {
         let path = self.cluster_dir(name).join(LOCK_FILE);
         let open = || {
             private_fs::ensure_private_dir(&self.cluster_dir(name))?;
@@ -279,14 +284,9 @@ impl Clusters {
                 .open(&path)
         };
         let file = open().map_err(|error| access_error("open", &path, error))?;
-        Flock::lock(file, FlockArg::LockExclusiveNonblock)
-            .map(Lock)
-            .map_err(|_| {
-                Failure::Cluster(format!(
-                    "the cluster `{name}` is locked by another paxosctl command; wait for it to finish, then \
-                     check `paxosctl ps`"
-                ))
-            })
+        Ok(Flock::lock(file, FlockArg::LockExclusiveNonblock)
+            .ok()
+            .map(Lock))
     }
 
     /// Like [`Clusters::lock`], but waits while another command holds the lock.
@@ -297,13 +297,12 @@ impl Clusters {
         let begun = monotonic();
         let mut is_announced = false;
         loop {
-            let failure = match self.lock(name) {
-                Ok(lock) => return Ok(lock),
-                Err(failure) => failure,
-            };
+            if let Some(lock) = self.try_lock(name)? {
+                return Ok(lock);
+            }
             let waited = monotonic() - begun;
             if waited >= LOCK_TIMEOUT {
-                return Err(failure);
+                return Err(locked(name));
             }
             if waited >= LOCK_NOTICE_DELAY && !is_announced {
                 note(&format!(
@@ -408,6 +407,12 @@ impl Clusters {
         let home = std::path::absolute(&self.dir).unwrap_or_else(|_| self.dir.clone());
         home.ancestors().nth(2).unwrap_or(&home).to_owned()
     }
+}
+
+fn locked(name: &str) -> Failure {
+    Failure::Cluster(format!(
+        "the cluster `{name}` is locked by another paxosctl command; wait for it to finish, then check `paxosctl ps`"
+    ))
 }
 
 /// Converts an I/O error on a cluster's file, explaining it if the file belongs to another user.

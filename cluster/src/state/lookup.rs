@@ -1,5 +1,7 @@
 //! Selects the cluster that a command applies to, whichever system it runs.
 
+use std::path::{Path, PathBuf};
+
 use paxosctl_engine::name::runs_dir_name;
 
 use super::cluster::{CONTROL_VERSION, Clusters, RunningCluster};
@@ -28,6 +30,21 @@ impl AnyCluster {
             AnyCluster::Chat(cluster) => cluster.supervisor(),
             AnyCluster::Kept(cluster) => cluster.is_up().then_some(cluster.keeper),
         }
+    }
+
+    /// Parent of the nodes' directories.
+    pub fn data_dir(&self) -> PathBuf {
+        match self {
+            AnyCluster::Chat(cluster) => cluster.nodes_dir(),
+            AnyCluster::Kept(cluster) => cluster.nodes.clone(),
+        }
+    }
+
+    /// Whether a run left the cluster, so that its data belongs to that run and `up` does not reuse it.
+    pub fn is_of_run(&self) -> bool {
+        !self
+            .data_dir()
+            .ends_with(Path::new("clusters").join(self.name()))
     }
 
     pub fn is_up(&self) -> bool {

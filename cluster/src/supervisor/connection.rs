@@ -42,7 +42,7 @@ impl Connection {
         interrupt: &Interrupt,
     ) -> Result<Connection, Failure> {
         let name = cluster.name();
-        let killed = || Failure::Cluster(killed_message(name));
+        let killed = || Failure::Cluster(killed_message(cluster));
         let pid = cluster.supervisor().ok_or_else(killed)?.pid;
         if matches!(cluster, AnyCluster::Kept(cluster) if cluster.is_stopped_simulation) {
             return Err(Failure::Usage(format!(
@@ -151,10 +151,19 @@ impl Connection {
 }
 
 /// The message for a cluster whose supervisor was killed.
-pub fn killed_message(name: &str) -> String {
+pub fn killed_message(cluster: &AnyCluster) -> String {
+    let data = if cluster.is_of_run() {
+        format!(
+            "its data stays with its run, in {}",
+            cluster.data_dir().display()
+        )
+    } else {
+        "`paxosctl up` starts it again".to_owned()
+    };
+    let name = cluster.name();
     format!(
         "the supervisor of the cluster `{name}` was killed, which stopped all its nodes; `paxosctl down {name}` \
-         cleans up, `paxosctl up` starts it again"
+         cleans up, {data}"
     )
 }
 

@@ -14,6 +14,7 @@ mod dashboard_feed;
 mod external;
 mod faults;
 mod listener;
+mod log;
 mod publish;
 mod rpc;
 mod serve;
@@ -26,6 +27,7 @@ pub use daemonize::{SupervisorSlot, run_detached};
 pub use dashboard_feed::DashboardData;
 pub use external::SupervisedExternal;
 pub use faults::{FaultCategory, ManualFault};
+pub use log::log;
 pub use publish::{PortMapping, Publisher};
 pub use rpc::{
     ClusterStatus, DiskSupport, FaultAction, FaultRequest, HealScope, Report, Request, Response,

@@ -9,6 +9,7 @@ use paxosctl_engine::under_test::{JobId, Observation};
 
 use super::faults::FaultOwner;
 use super::listener::{Requests, Responder, accept_loop};
+use super::log;
 use super::rpc::{ClusterStatus, Request, Response};
 use super::socket;
 use super::system::SupervisedSystem;
@@ -16,7 +17,6 @@ use crate::program::backend::external::ReadinessCheck;
 use crate::program::clock::monotonic;
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
-use crate::program::output::note;
 use crate::program::process::{Identity, file_limit, lock_dir};
 use crate::program::state::{Clusters, RecordHeader};
 
@@ -34,7 +34,7 @@ pub struct Supervised {
     pub clusters: Clusters,
     /// The process with which the cluster ends.
     pub owner: Option<Identity>,
-    /// Callback for every observation.
+    /// Callback for every observation. It must not block.
     pub on_observation: fn(&Observation),
 }
 
@@ -162,7 +162,7 @@ impl SupervisorState {
                 None => {}
             }
         }
-        note("the cluster's owner has exited");
+        log("the cluster's owner has exited");
         Responder::none()
     }
 

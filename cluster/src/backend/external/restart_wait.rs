@@ -34,13 +34,7 @@ impl ReadinessCheck {
                 _ => Prober::single_server(server, &system.map),
             };
             if !probe.poll(server, &system.map) || system.restarting.contains_key(&index) {
-                let reason = message(&probe.last);
-                let reason = if reason.is_empty() {
-                    "it is starting"
-                } else {
-                    &reason
-                };
-                missing.push(format!("{} is not ready: {reason}", server.name));
+                missing.push(format!("{} is not ready: {}", server.name, reason(&probe)));
             }
             self.probes.insert(index, (server.restarts, probe));
         }
@@ -59,6 +53,14 @@ impl ReadinessCheck {
         }
         missing
     }
+}
+
+/// The reason that a server has not passed its probes.
+fn reason(probe: &Prober) -> String {
+    if probe.last.is_empty() {
+        return "it is starting".to_owned();
+    }
+    message(&probe.last)
 }
 
 impl ExternalBackend {
@@ -121,10 +123,10 @@ impl ExternalBackend {
     /// The servers among these nodes that were restarted and are not ready yet, each with the reason.
     pub fn starting(&self, nodes: &[String]) -> Vec<(String, String)> {
         let probes = self.restarting.iter();
-        let probes = probes.map(|(&index, probe)| (&self.servers[index].name, &probe.last));
+        let probes = probes.map(|(&index, probe)| (&self.servers[index].name, probe));
         probes
             .filter(|(name, _)| nodes.iter().any(|node| server_of(node) == *name))
-            .map(|(name, last)| (name.clone(), last.clone()))
+            .map(|(name, probe)| (name.clone(), reason(probe)))
             .collect()
     }
 }

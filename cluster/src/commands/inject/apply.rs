@@ -61,7 +61,11 @@ pub fn inject_fault(request: &InjectRequest) -> Result<Exit, Failure> {
                 session.supervisor =
                     Connection::open(&request.clusters, &session.cluster, &interrupt)?;
                 outcome.id = Some(id);
-                outcome.add(session.report(&Request::Heal(HealScope::Fault(id)))?)?;
+                let report = session.report(&Request::Heal(HealScope::Fault(id)));
+                if let Err(Failure::Interrupted { .. }) = report {
+                    outcome.note(format!("the heal of {id} goes on in the background"));
+                }
+                outcome.add(report?)?;
             }
             return waited;
         }

@@ -49,8 +49,21 @@ pub(super) fn from_records(
             continue;
         };
         let effect = kind.default_effect();
-        if let (FaultEffect::Members(MembersChange::Add), [server]) = (&effect, &resolved[..]) {
-            names.assign(server);
+        if let (FaultEffect::Members(change), [server]) = (&effect, &resolved[..]) {
+            let has_effect = changes.iter().any(|one| changes_members(one, server));
+            // A command that was repeated, or issued twice at once, changed the members only once.
+            let is_new = has_effect
+                && match change {
+                    MembersChange::Add => !names.present.contains(server),
+                    MembersChange::Remove => names.present.remove(server),
+                    MembersChange::Replace => true,
+                };
+            if !is_new {
+                continue;
+            }
+            if *change == MembersChange::Add {
+                names.assign(server);
+            }
         }
         let later = &records[index + 1..];
         let done = |ends_us, item| ExportedFault {
@@ -222,16 +235,20 @@ fn exited(change: &NodeChange, name: &str) -> bool {
     matches!(change, NodeChange::Exited { node, .. } if node == name)
 }
 
+/// A change has begun once its server runs, even if it was interrupted then.
 fn changes_members(change: &NodeChange, name: &str) -> bool {
     matches!(change, NodeChange::Joined { node, .. } | NodeChange::Left { node, .. } if node == name)
+        || started(change, name)
 }
 
 fn stepped(change: &NodeChange, name: &str) -> bool {
     matches!(change, NodeChange::Stepped { node, .. } if node == name)
 }
 
+/// Whether the node started, with its server or by one of its processes.
 fn started(change: &NodeChange, name: &str) -> bool {
-    matches!(change, NodeChange::Started { node, .. } if node == name)
+    matches!(change, NodeChange::Started { node, .. }
+        if node == name || node == name::server_of(name) || name::server_of(node) == name)
 }
 
 fn paused(change: &NodeChange, name: &str) -> bool {

@@ -1,6 +1,6 @@
 //! Renames servers for an exported plan, which numbers them without gaps and never reuses a name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use paxosctl_engine::name;
 use paxosctl_tables::ServerId;
@@ -11,6 +11,8 @@ use crate::program::state::RecordHeader;
 #[derive(Debug, Clone)]
 pub(super) struct ServerRenames {
     current: BTreeMap<String, String>,
+    /// The cluster names of the servers that have joined and not left.
+    pub present: BTreeSet<String>,
     /// Number of plan names assigned.
     assigned: u16,
     /// Descriptions of the names that differ.
@@ -22,6 +24,7 @@ impl ServerRenames {
     pub fn initial(header: &RecordHeader) -> ServerRenames {
         let mut names = ServerRenames {
             current: BTreeMap::new(),
+            present: BTreeSet::new(),
             assigned: 0,
             changed: Vec::new(),
         };
@@ -34,6 +37,7 @@ impl ServerRenames {
 
     /// Assigns the next plan name to a joining server, whose name may have been used before.
     pub fn assign(&mut self, server: &str) {
+        self.present.insert(server.to_owned());
         self.assigned += 1;
         let name = format!("s{}", self.assigned);
         if name != server {

@@ -20,7 +20,7 @@ use crate::program::plans;
 use crate::program::process::{FileWatcher, Runtime, STDERR_FILE, Tail};
 use crate::program::randomness::{default_seed, random_u64};
 use crate::program::state::{Clusters, Formation, RecordHeader};
-use crate::program::supervisor::{Supervised, SupervisedChat, SupervisedSystem, Supervisor};
+use crate::program::supervisor::{Supervised, SupervisedChat, SupervisedSystem, Supervisor, log};
 
 /// Starts the balancer, the servers and their supervisor.
 pub(super) fn start(request: &UpRequest, interrupt: &Interrupt) -> Result<Supervisor, Failure> {
@@ -172,11 +172,11 @@ fn show(observation: &Observation) {
     match observation {
         Observation::Node { node, event } => {
             if let Some(text) = describe(&event.event) {
-                note(&format!("{node:<9}| {text}"));
+                log(&format!("{node:<9}| {text}"));
             }
         }
         Observation::Died { node, status, .. } | Observation::Fell { node, status, .. } => {
-            note(&format!("{node:<9}| exited: {status}"));
+            log(&format!("{node:<9}| exited: {status}"));
         }
         _ => {}
     }

@@ -19,7 +19,7 @@ use crate::program::plans;
 use crate::program::randomness::default_seed;
 use crate::program::state::{self, Clusters, RecordHeader, SupervisedCluster};
 use crate::program::supervisor::{
-    Publisher, Supervised, SupervisedExternal, SupervisedSystem, Supervisor,
+    Publisher, Supervised, SupervisedExternal, SupervisedSystem, Supervisor, log,
 };
 
 /// Starts the servers and their supervisor.
@@ -202,21 +202,21 @@ fn show(observation: &Observation) {
         Observation::Leader {
             server: Some(server),
             ..
-        } => note(&format!("{server:<9}| is the leader")),
-        Observation::Leader { server: None, .. } => note("         | no leader"),
+        } => log(&format!("{server:<9}| is the leader")),
+        Observation::Leader { server: None, .. } => log("         | no leader"),
         Observation::Readiness(Readiness {
             server,
             is_ready: true,
             ..
-        }) => note(&format!("{server:<9}| is ready again")),
+        }) => log(&format!("{server:<9}| is ready again")),
         Observation::Died {
             node,
             status,
             last_lines,
         } => {
-            note(&format!("{node:<9}| exited: {status}"));
+            log(&format!("{node:<9}| exited: {status}"));
             for line in last_lines.iter().rev().take(3).rev() {
-                note(&format!("{node:<9}| {}", paxosctl_text::message(line)));
+                log(&format!("{node:<9}| {}", paxosctl_text::message(line)));
             }
         }
         _ => {}

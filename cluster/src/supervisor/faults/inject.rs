@@ -8,11 +8,11 @@ use paxosctl_engine::schedule::ClusterView;
 use paxosctl_engine::under_test::{Action, NodeChange};
 
 use super::super::listener::Responder;
+use super::super::log;
 use super::super::rpc::{FaultAction, FaultRequest, Response, Step};
 use super::super::system::SupervisedSystem;
 use super::jobs::Operation;
 use super::{FaultCategory, FaultId, FaultOwner, ManualFault};
-use crate::program::output::note;
 use crate::program::state::FaultRecord;
 
 impl FaultOwner {
@@ -148,7 +148,7 @@ impl FaultOwner {
             changes: step.changes.clone(),
         };
         self.append(&record, &mut operation.report);
-        note(&step.line());
+        log(&step.line());
         operation.report.steps.push(step);
         let paused = operation
             .report

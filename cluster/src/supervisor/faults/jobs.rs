@@ -6,12 +6,11 @@ use std::time::Duration;
 use paxosctl_engine::name::server_of;
 use paxosctl_engine::schedule::ClusterView;
 use paxosctl_engine::under_test::{Action, NodeChange, RunningAction};
-use paxosctl_text::message;
 
 use super::super::listener::Responder;
 use super::super::rpc::{FaultRequest, Report, Response, Step};
 use super::super::system::SupervisedSystem;
-use super::{FaultId, FaultOwner, covers};
+use super::{FaultId, FaultOwner, ManualFault, covers, down_processes};
 use crate::program::clock::monotonic;
 
 /// Time for which a command waits for the servers that it started. Without a quorum, some never become ready.
@@ -41,6 +40,17 @@ pub(super) struct Job {
     operation: u64,
     action: Action,
     running: RunningAction,
+}
+
+impl Operation {
+    fn started(&self) -> Vec<String> {
+        let changes = self.report.changes().chain(&self.step.changes);
+        let started = changes.filter_map(|change| match change {
+            NodeChange::Started { node, .. } => Some(node.clone()),
+            _ => None,
+        });
+        started.collect()
+    }
 }
 
 impl Job {
@@ -144,7 +154,7 @@ impl FaultOwner {
                 || has_jobs
                 || !operation.actions.is_empty()
                 || self.is_reconfiguring(&operation);
-            if !is_active && self.is_ready(system, &mut operation) {
+            if !is_active && self.is_ready(system, view, &mut operation) {
                 self.release_running_nodes(view);
                 self.finish(operation);
                 return true;
@@ -227,23 +237,8 @@ impl FaultOwner {
         };
         waiting.retain(|node| !self.may_start(operation, &whole, node));
         for node in std::mem::take(nodes) {
-            let holders = self.table.values().filter(|fault| fault.keeps_down(&node));
-            let holders: BTreeSet<FaultId> = holders.map(|fault| fault.id).collect();
-            if waiting.contains(&node) || holders.is_disjoint(&operation.overrides) {
-                // Without a hold, another operation has started the node meanwhile.
-                continue;
-            }
-            if !holders.is_subset(&operation.overrides) {
-                let held = NodeChange::noop(&node, "another fault keeps it down");
-                operation.step.changes.push(held);
-                for id in holders.intersection(&operation.overrides) {
-                    (self.table.entry(*id))
-                        .and_modify(|fault| fault.down.retain(|held| *held != node));
-                }
-            } else if view.down.contains(&node) {
-                nodes.push(node);
-            } else {
-                nodes.extend(view.down.iter().filter(|part| covers(&node, part)).cloned());
+            if !waiting.contains(&node) {
+                nodes.extend(self.release(view, operation, node));
             }
         }
         if !waiting.is_empty() {
@@ -251,8 +246,61 @@ impl FaultOwner {
         }
     }
 
+    /// The parts of a node that an operation starts. Its holds end on the parts that other faults keep down.
+    fn release(
+        &mut self,
+        view: &ClusterView,
+        operation: &mut Operation,
+        node: String,
+    ) -> Vec<String> {
+        let (own, others): (Vec<&mut ManualFault>, Vec<&mut ManualFault>) =
+            (self.table.values_mut()).partition(|fault| operation.overrides.contains(&fault.id));
+        let processes = down_processes(view, &node);
+        let is_own = |part: &String| own.iter().any(|fault| fault.keeps_down(part));
+        let is_held = |part: &String| others.iter().any(|fault| fault.keeps_down(part));
+        let is_whole =
+            view.down.contains(&node) && (is_held(&node) || !processes.iter().any(is_held));
+        let mut parts = if is_whole {
+            vec![node.clone()]
+        } else {
+            processes
+        };
+        // Without a hold, another operation has started the node meanwhile.
+        parts.retain(is_own);
+        let (held, free): (Vec<String>, Vec<String>) = parts.into_iter().partition(is_held);
+        if !held.is_empty() {
+            for fault in own {
+                if fault.down.remove(&node) {
+                    fault.down.extend(free.iter().cloned());
+                }
+            }
+        }
+        let held = held
+            .iter()
+            .map(|part| NodeChange::noop(part, "another fault keeps it down"));
+        operation.step.changes.extend(held);
+        free
+    }
+
+    /// Fails the operations that wait for this node's server to become ready.
+    pub(super) fn fail_starts(&mut self, node: &str, status: &str) {
+        for operation in &mut self.operations {
+            if (operation.started().iter()).any(|started| covers(started, node)) {
+                let error = format!(
+                    "a node failed to restart: {node} exited before it was ready ({status})"
+                );
+                operation.report.error.get_or_insert(error);
+            }
+        }
+    }
+
     /// Logs an operation whose actions have ended, and returns whether the wait for its started servers is over.
-    fn is_ready(&mut self, system: &mut SupervisedSystem, operation: &mut Operation) -> bool {
+    fn is_ready(
+        &mut self,
+        system: &mut SupervisedSystem,
+        view: &ClusterView,
+        operation: &mut Operation,
+    ) -> bool {
         if operation.ready_by.is_none() {
             self.record_operation(operation);
             if let Err(failure) = system.save_state(&self.clusters) {
@@ -260,19 +308,17 @@ impl FaultOwner {
             }
         }
         let ready_by = *(operation.ready_by).get_or_insert(monotonic() + READY_TIMEOUT);
-        let started = operation
-            .report
-            .changes()
-            .filter_map(|change| match change {
-                NodeChange::Started { node, .. } => Some(node.clone()),
-                _ => None,
-            });
-        let starting = system.starting(&Vec::from_iter(started));
-        if !starting.is_empty() && monotonic() < ready_by {
+        let started = operation.started();
+        let mut starting = system.starting(&started);
+        starting.retain(|(server, _)| !view.paused.contains(server));
+        // The observation of an exit may be yet to come.
+        let mut exited = self.unexpectedly_down(view).into_iter();
+        let has_exited = exited.any(|node| started.iter().any(|one| covers(one, &node)));
+        let is_pending = !starting.is_empty() || has_exited;
+        if is_pending && operation.report.error.is_none() && monotonic() < ready_by {
             return false;
         }
         for (server, reason) in starting {
-            let reason = message(&reason);
             let text = format!("{server} is running but not ready yet: {reason}");
             operation.report.notes.push(text);
         }

@@ -22,15 +22,15 @@ use paxosctl_engine::schedule::ClusterView;
 use paxosctl_engine::under_test::{Action, BackendError, NodeChange, Observation};
 
 use super::listener::Responder;
+use super::log;
 use super::rpc::{FaultRequest, HealScope, Report, Response, Step};
 use super::system::SupervisedSystem;
 use crate::program::clock::monotonic;
-use crate::program::output::note;
 use crate::program::state::{Clusters, FaultId, FaultRecord, RecordHeader};
 use jobs::{Job, Operation};
 use members::Reconfiguration;
-use table::covers;
 pub use table::{FaultCategory, ManualFault};
+use table::{covers, down_processes};
 
 pub(super) struct FaultOwner {
     clusters: Clusters,
@@ -96,7 +96,10 @@ impl FaultOwner {
                     self.record_crash(id, node);
                 }
             }
-            Observation::Died { node, .. } => self.forget_pause(node),
+            Observation::Died { node, status, .. } => {
+                self.forget_pause(node);
+                self.fail_starts(node, status);
+            }
             Observation::MembersChanged { changes, .. } => {
                 self.end_reconfiguration(system, changes.clone());
             }
@@ -140,14 +143,19 @@ impl FaultOwner {
         self.drop_ended_faults();
     }
 
-    /// Ends the holds on nodes that run again, or have left the cluster.
+    /// Narrows the holds to what is still down: nothing of a node that runs again or has left the cluster, and single
+    /// processes of a server that is partly up.
     fn release_running_nodes(&mut self, view: &ClusterView) {
         let busy = self.jobs.iter().flat_map(Job::nodes);
         let busy: BTreeSet<&str> = busy.map(|node| server_of(node)).collect();
-        let is_down = |held: &String| view.down.iter().any(|node| covers(held, node));
-        for fault in self.table.values_mut() {
-            if fault.injecting.is_none() {
-                (fault.down).retain(|held| is_down(held) || busy.contains(server_of(held)));
+        let faults = self.table.values_mut();
+        for fault in faults.filter(|fault| fault.injecting.is_none()) {
+            for held in std::mem::take(&mut fault.down) {
+                if view.down.contains(&held) || busy.contains(server_of(&held)) {
+                    fault.down.insert(held);
+                } else {
+                    fault.down.extend(down_processes(view, &held));
+                }
             }
         }
     }
@@ -245,7 +253,7 @@ impl FaultOwner {
             changes: step.changes.clone(),
         };
         self.append(&record, report);
-        note(&step.line());
+        log(&step.line());
         report.steps.push(step);
     }
 }

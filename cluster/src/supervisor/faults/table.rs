@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use paxosctl_engine::name::{self, server_of};
+use paxosctl_engine::schedule::ClusterView;
 use paxosctl_tables::internal::ServerRule;
 use paxosctl_tables::link::Rule;
 use serde::{Deserialize, Serialize};
@@ -68,6 +69,13 @@ impl ManualFault {
         let mut targets = self.injecting.iter().flatten();
         targets.any(|target| server_of(target) == server_of(node))
     }
+}
+
+/// The single processes of this server that are down.
+pub(super) fn down_processes(view: &ClusterView, server: &str) -> Vec<String> {
+    let down = view.down.iter();
+    let processes = down.filter(|node| *node != server && server_of(node) == server);
+    processes.cloned().collect()
 }
 
 /// Whether `part` is the node `whole`, or one of its processes.
