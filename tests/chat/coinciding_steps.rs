@@ -236,7 +236,7 @@ inventory::submit!(Tests(|| {
 #[apply(alone!)]
 fn a_search_in_real_time_finds_nothing() {
     require(&[Need::Disks]);
-    let output = Workdir::new().run(&["explore", "chat", "--for", "30s"]);
+    let output = Workdir::new().run(&["explore", "chat", "--for", "30s", "--jobs", "4"]);
     // So short a search may leave obligations unmet.
     assert!(
         [0, 4].contains(&output.code()),

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use nix::sys::signal::kill as send_signal;
 use nix::unistd::Pid;
-use paxosctl::backend::chat::ChatBackend;
+use paxosctl::backend::chat::{ChatBackend, ClusterSpec};
 use paxosctl::interrupt::Interrupt;
 use paxosctl::process::Runtime;
+use paxosctl_engine::fault::DiskDamage;
 use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation, Op};
 use paxosctl_node::io::RELOAD_SIGNAL;
 
@@ -17,8 +18,12 @@ use crate::support::stub_cluster::{
 use crate::support::{Workdir, wait_until};
 
 fn start(workdir: &Workdir) -> ChatBackend {
+    start_with(spec(workdir))
+}
+
+fn start_with(spec: ClusterSpec) -> ChatBackend {
     let runtime = Runtime::from_program(env!("CARGO_BIN_EXE_paxosctl").into());
-    ChatBackend::start(spec(workdir), runtime, Interrupt::default()).expect("a cluster")
+    ChatBackend::start(spec, runtime, Interrupt::default()).expect("a cluster")
 }
 
 /// Polls, and asserts that no node has died.
@@ -174,4 +179,29 @@ fn an_abandoned_membership_change_reports_its_changes_and_can_be_completed() {
     let nodes = workdir.path().join("nodes");
     fs::rename(nodes.join("s4"), nodes.join("removed")).expect("a directory");
     assert_eq!(change_members(&mut backend, add()), "started joined");
+}
+
+#[apply(slow!)]
+fn a_rollback_does_not_bring_a_replaced_disk_back() {
+    let workdir = Workdir::new();
+    let spec = ClusterSpec {
+        keeps_copies: true,
+        ..spec(&workdir)
+    };
+    let mut backend = start_with(spec);
+    apply(
+        &mut backend,
+        Action::Replace {
+            server: "s3".into(),
+        },
+    );
+    wait_until("the disk is replaced", || {
+        poll(&mut backend);
+        kinds(backend.reconfig_changes())
+            .contains("wiped")
+            .then_some(())
+    });
+    kill(&mut backend, &["s3"]);
+    let rollback = Action::damage(names(&["s3"]), DiskDamage::RollBack, None, 1);
+    assert_eq!(kinds(&apply(&mut backend, rollback)), "nothing");
 }

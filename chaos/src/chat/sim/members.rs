@@ -143,6 +143,7 @@ impl Simulation {
         changes.push(self.damage(name, DiskDamage::Wipe, 0));
         self.nodes[node].directory.clear_damaged();
         self.nodes[node].previous_log = None;
+        self.nodes[node].log_snapshot = None;
         changes.extend(self.start_and_join(node));
         changes
     }

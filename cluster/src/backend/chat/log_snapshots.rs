@@ -34,7 +34,7 @@ impl ChatBackend {
         let unsynced_file = spec.dir.join(UNSYNCED_FILE);
         let prepare = || {
             if !self.spec.keeps_copies {
-                unless_missing(fs::remove_dir_all(spec.dir.join(SNAPSHOT_DIR)))?;
+                discard_snapshot(&spec.dir)?;
             }
             match self.spec.notes_unsynced {
                 true => private_fs::options()
@@ -78,6 +78,11 @@ impl ChatBackend {
         }
         Ok(())
     }
+}
+
+/// Deletes the snapshot of the WAL in a server's directory, if there is one.
+pub(super) fn discard_snapshot(dir: &Path) -> io::Result<()> {
+    unless_missing(fs::remove_dir_all(dir.join(SNAPSHOT_DIR))).map(drop)
 }
 
 /// Discards unsynced writes from a server's WAL, as a power loss would. `None` if they were not recorded.

@@ -12,6 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
 use super::ChatBackend;
+use super::log_snapshots::discard_snapshot;
 use crate::program::membership::ServerEndpoints;
 use crate::program::randomness::random_u64;
 
@@ -62,7 +63,11 @@ impl ChatBackend {
     pub(super) fn discard_log(&mut self, server: ServerId) -> Result<(), BackendError> {
         let name = server.to_string();
         let dir = self.spec.dir.join(&name);
-        let discard = || set_log_aside(&dir).map_err(|error| std::io::Error::other(error.reason));
+        let discard = || {
+            // A rollback of the new disk must not bring the old disk back.
+            discard_snapshot(&dir)?;
+            set_log_aside(&dir).map_err(|error| std::io::Error::other(error.reason))
+        };
         let discarded = match self.runtime.hosts() {
             Some(hosts) => hosts.change_files(&name, discard),
             None => discard(),

@@ -1,10 +1,13 @@
 //! One node of the chat cluster, and the state that it has reported since its last start.
 
+use std::time::Duration;
+
 use nix::sys::signal::Signal;
 use paxosctl_engine::under_test::{ExpectedExit, NodeState};
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::Slot;
 
+use crate::program::clock::monotonic;
 use crate::program::process::{NodeSpec, Process, ProcessState, RuntimeError};
 
 #[derive(Debug)]
@@ -14,6 +17,8 @@ pub(super) struct Node {
     pub ending: ExpectedExit,
     /// Whether the node's exit was handled.
     pub exit_handled: bool,
+    /// Time of the latest restart.
+    pub restarted_at: Option<Duration>,
     /// Whether SIGTERM is to be sent as soon as the process handles it.
     is_stop_deferred: bool,
     /// State reported by the current process only.
@@ -47,6 +52,7 @@ impl Node {
             process,
             ending: ExpectedExit::Unasked,
             exit_handled: false,
+            restarted_at: None,
             is_stop_deferred: false,
             reported: ReportedState::default(),
         }
@@ -61,6 +67,7 @@ impl Node {
         self.process = process;
         self.ending = ExpectedExit::Unasked;
         self.exit_handled = false;
+        self.restarted_at = Some(monotonic());
         self.is_stop_deferred = false;
         self.reported = ReportedState::default();
     }

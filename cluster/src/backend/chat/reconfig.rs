@@ -26,6 +26,9 @@ use super::reconfig_retry::PendingReconfig;
 use crate::program::clock::monotonic;
 use crate::program::membership::{MembershipGoal, MembershipView};
 
+/// Time allowed for a restarted server to vote again. It first asks its peers whether its log is an older copy.
+const FIRST_VOTE_TIMEOUT: Duration = Duration::from_secs(2);
+
 #[derive(Debug)]
 pub(super) struct PendingChange {
     kind: MembersChange,
@@ -136,7 +139,11 @@ impl ChatBackend {
                     response => response.unwrap_or_default(),
                 };
                 if let Some(reason) = refusal(&view, server, leaves) {
-                    return Err(BackendError(reason));
+                    if !self.may_gain_voter() {
+                        return Err(BackendError(reason));
+                    }
+                    *response = self.begin_query(None);
+                    return Ok(None);
                 }
                 if leaves {
                     Stage::Commit(PendingReconfig::new(MembershipGoal::Leaves(server)))
@@ -191,6 +198,16 @@ impl ChatBackend {
             }
             Stage::Done => return Ok(None),
         }))
+    }
+
+    /// Whether a server has restarted so recently that it may still be waiting to vote.
+    fn may_gain_voter(&self) -> bool {
+        let servers = self
+            .nodes
+            .iter()
+            .filter(|node| node.name().parse::<ServerId>().is_ok());
+        let latest = servers.filter_map(|node| node.restarted_at).max();
+        latest.is_some_and(|at| monotonic() < at + FIRST_VOTE_TIMEOUT)
     }
 
     /// Makes a server exit, and returns whether it is down. The server is killed unless it may drain and is able to.
