@@ -79,14 +79,16 @@ fn start(workdir: &Workdir, more: &[&str]) -> (Child, SocketAddr) {
     (child, address)
 }
 
-/// The names of the events that the server reported.
+/// The names of the events that the server reported, apart from those about its fault rules.
 fn events(workdir: &Workdir) -> Vec<String> {
     let text = fs::read_to_string(workdir.path().join("events")).expect("a file");
     let lines = text.lines().filter_map(|line| {
         let line: serde_json::Value = serde_json::from_str(line).ok()?;
         line["event"].as_str().map(str::to_owned)
     });
-    lines.collect()
+    lines
+        .filter(|name| name != "links" && name != "machine")
+        .collect()
 }
 
 fn observe(address: SocketAddr) -> StatusClient {
