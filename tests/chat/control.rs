@@ -205,3 +205,32 @@ fn a_rollback_does_not_bring_a_replaced_disk_back() {
     let rollback = Action::damage(names(&["s3"]), DiskDamage::RollBack, None, 1);
     assert_eq!(kinds(&apply(&mut backend, rollback)), "nothing");
 }
+
+/// A server may crash while its replacement checks the quorum, and a rule must find a server that is being added.
+#[apply(slow!)]
+fn faults_that_coincide_with_a_membership_change_accuse_nobody() {
+    let workdir = Workdir::new();
+    for faults in [
+        "[{at: 500ms, replace: s3}, {at: 500ms, torn_write: s3, restart_after: 300ms}]",
+        "[{at: 400ms, add: s4}, {at: 400ms, for: 1s, slow_disk: {node: s4, by: 20ms}}]",
+    ] {
+        let plan = format!(
+            "version: 1\ncluster: {{servers: 3}}\nfaults: {faults}\n\
+             traffic: [{{at: 0s, for: 2s, load: {{clients: 2, rate: 200/s}}}}]\n"
+        );
+        workdir.write_file("plan.yaml", &plan);
+        let run = workdir.run(&[
+            "run",
+            "plan.yaml",
+            "--runs",
+            "3",
+            "--no-shrink",
+            "--verbose",
+        ]);
+        // A busy machine may leave a run undecided.
+        assert!([0, 4].contains(&run.code()), "{}", run.stdout);
+        for reason in ["never started", "already running"] {
+            assert!(!run.stdout.contains(reason), "{}", run.stdout);
+        }
+    }
+}

@@ -65,6 +65,7 @@ impl Run<'_> {
     /// Tracks what the pending membership change has done so far. This precedes the observations of the same poll, which may
     /// come from a process that it started.
     pub(in crate::run) fn track_reconfig(&mut self, observed: &[Observation]) {
+        let now_us = micros(self.backend.now());
         let ended = observed.iter().find_map(|observation| match observation {
             Observation::MembersChanged { server, changes } => Some((server, changes)),
             _ => None,
@@ -76,12 +77,30 @@ impl Run<'_> {
                 self.backend.reconfig_changes(),
             ),
         };
-        let Some(pending) = pending.filter(|pending| pending.tracked < changes.len()) else {
+        let Some(pending) = pending else {
             return;
         };
+        let line = &mut pending.line;
+        if matches!(line.action, Action::Replace { .. })
+            && line.changes.is_empty()
+            && changes.is_empty()
+        {
+            // The history dates the new process by this time, so it must follow whatever happens to the old process while
+            // the backend is still checking the quorum.
+            line.at_us = now_us;
+        }
+        if pending.tracked >= changes.len() {
+            return;
+        }
         let new = changes[std::mem::replace(&mut pending.tracked, changes.len())..].to_vec();
         pending.starting.take_if(|_| has_start(&new));
-        self.apply_changes(&new, micros(self.backend.now()));
+        for change in &new {
+            if let NodeChange::Wiped { node, .. } = change {
+                // The replacement is starting the server, so no heal has to.
+                self.faults.holds.free(node, super::Hold::Down);
+            }
+        }
+        self.apply_changes(&new, now_us);
     }
 
     /// The membership changes that are yet to start their servers. Other steps on these servers wait for them.

@@ -88,6 +88,8 @@ impl ChatBackend {
             stage,
             changes: Vec::new(),
         });
+        // A fault of the same instant must find an added server.
+        self.poll_reconfig();
         Ok(Vec::new())
     }
 
@@ -154,7 +156,9 @@ impl ChatBackend {
             // A node undergoes one step at a time.
             Stage::Exit(_) | Stage::Launch if self.has_job(&node) => return Ok(None),
             Stage::Exit(since) => {
-                if !self.end_process(&node, leaves, *since, &mut change.changes)? {
+                if !self.end_process(&node, leaves, *since, &mut change.changes)?
+                    || self.has_unreported_crash(&node)
+                {
                     return Ok(None);
                 }
                 if leaves {
@@ -208,6 +212,14 @@ impl ChatBackend {
             .filter(|node| node.name().parse::<ServerId>().is_ok());
         let latest = servers.filter_map(|node| node.restarted_at).max();
         latest.is_some_and(|at| monotonic() < at + FIRST_VOTE_TIMEOUT)
+    }
+
+    /// Whether the server has exited by itself, and `poll` is yet to return that. The exit must precede the next start.
+    fn has_unreported_crash(&mut self, name: &str) -> bool {
+        self.pump();
+        self.inbox.iter().any(|observation| {
+            matches!(observation, Observation::Fell { node, .. } | Observation::Died { node, .. } if node == name)
+        })
     }
 
     /// Makes a server exit, and returns whether it is down. The server is killed unless it may drain and is able to.

@@ -42,7 +42,8 @@ impl FaultOwner {
             Ok(changes) => operation.step.changes = changes,
             Err(error) => return operation.report.error = Some(error.0),
         }
-        if system.backend().awaits().is_some() {
+        // The backend refuses at once, or reports all changes at the end.
+        if operation.step.changes.is_empty() {
             self.reconfiguration = Some(Reconfiguration {
                 operation: operation.number,
                 server,
