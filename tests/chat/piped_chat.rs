@@ -99,3 +99,15 @@ fn dropped_lines_and_a_closed_output_fail_the_chat() {
         assert!(closed.stderr.contains(expected), "{}", closed.stderr);
     }
 }
+
+#[apply(fast!)]
+fn a_stop_in_the_middle_of_the_input_fails_the_chat() {
+    let workdir = up();
+    let (chat, _input) = start(&workdir, "ann", "one\n");
+    wait_until("the line is stored", || {
+        let read = shell(&workdir, "paxosctl chat --name bob");
+        read.stdout.contains("ann: one").then_some(())
+    });
+    workdir.run(&["down"]).expect_code(0);
+    wait_for_exit(chat).expect_code(3);
+}

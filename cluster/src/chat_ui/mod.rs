@@ -71,6 +71,8 @@ pub enum ChatError {
     NotStored { count: usize },
     #[error("the cluster was stopped before {} acknowledged", messages(*unsent))]
     Stopped { unsent: usize },
+    #[error("the cluster was stopped before the input ended, so further lines are not sent")]
+    InputCutShort,
     #[error("no server of the cluster is reachable; `paxosctl ps` shows what is running")]
     NoServer,
     #[error("left with Ctrl-C")]

@@ -3,7 +3,7 @@
 
 use std::io::{self, BufRead, Write};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread;
 use std::time::Duration;
@@ -30,6 +30,8 @@ struct LineCounts {
     read: AtomicUsize,
     /// Acknowledged messages, and valid commands that were executed.
     done: AtomicUsize,
+    /// Whether the end of the input or `/quit` was read.
+    is_complete: AtomicBool,
 }
 
 impl LineCounts {
@@ -96,7 +98,13 @@ pub fn run(
         .map_err(ChatError::Input)?;
     let ended = converse(&mut conversation, &grants);
     let count = counts.unsent();
+    // A client without input only listens.
+    let is_cut_short =
+        counts.read.load(Ordering::SeqCst) > 0 && !counts.is_complete.load(Ordering::SeqCst);
     match ended {
+        Err(ChatError::Stopped { .. }) if count == 0 && is_cut_short => {
+            return Err(ChatError::InputCutShort);
+        }
         _ if count == 0 => return ended,
         Ok(()) => note("invalid lines, and lines after /quit, are dropped"),
         Err(ChatError::NotStored { .. }) => note("timed out; `paxosctl ps` shows the servers"),
@@ -169,6 +177,9 @@ fn read_lines(granted: &Receiver<()>, events: &Sender<UiEvent>, counts: &LineCou
         };
         let is_last = !matches!(event, UiEvent::Input(_));
         let quits = matches!(event, UiEvent::Input(InputLine::Quit));
+        if is_last || quits {
+            counts.is_complete.store(true, Ordering::SeqCst);
+        }
         if has_quit || granted.recv().is_err() || events.send(event).is_err() || is_last {
             return;
         }

@@ -1,6 +1,6 @@
 //! `log compare`: checks that the servers' WALs hold the same chosen values.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -80,10 +80,13 @@ fn servers(dirs: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
     let parent = if nodes.is_dir() { &nodes } else { parent };
     let entries = fs::read_dir(parent)
         .map_err(|error| Failure::Usage(format!("{}: {error}", parent.display())))?;
-    let mut server_dirs: Vec<PathBuf> = entries
+    let (mut server_dirs, others): (Vec<PathBuf>, Vec<PathBuf>) = entries
         .filter_map(|entry| Some(entry.ok()?.path()))
-        .filter(|dir| log_dir(dir).is_ok())
-        .collect();
+        .partition(|dir| log_dir(dir).is_ok());
+    let names = others.iter().filter_map(|dir| dir.file_name()?.to_str());
+    for server in BTreeSet::from_iter(names.filter_map(|name| name.parse::<ServerId>().ok())) {
+        print(&format!("{server}: no log\n"))?;
+    }
     server_dirs.sort();
     if server_dirs.len() < 2 {
         return Err(Failure::Usage(format!(
