@@ -70,7 +70,7 @@ pub const DIE_WITH_PARENT: &str = "--die-with-parent";
 
 impl NodeSpec {
     /// The node's arguments without [`DIE_WITH_PARENT`], for a node that dies with its host.
-    fn detached_arguments(&self) -> Vec<OsString> {
+    pub fn detached_arguments(&self) -> Vec<OsString> {
         let mut arguments = Vec::new();
         let mut all = self.arguments.iter();
         while let Some(argument) = all.next() {

@@ -186,7 +186,7 @@ mod tests {
         fs::write(file("1.log"), [1, 2, 0, 0]).expect("written");
         assert_eq!(put_back(), Some("no snapshot of its log was taken"));
         update_snapshot(dir.path()).expect("copied");
-        assert!(has_copy(dir.path()));
+        assert!(dir.path().join(SNAPSHOT_DIR).is_dir());
         let nothing = "it has written nothing since the snapshot";
         assert_eq!(put_back(), Some(nothing));
 
