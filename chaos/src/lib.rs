@@ -17,6 +17,7 @@ pub mod external;
 pub mod fail_fast;
 pub mod fault;
 pub mod history;
+pub mod input_files;
 pub mod name;
 pub mod passwords;
 pub mod plan;

@@ -156,6 +156,20 @@ fn shared_types_are_not_imported_through_the_chat() {
     );
 }
 
+/// `state` deletes only what it recognizes as paxosctl's.
+#[apply(fast!)]
+fn commands_delete_no_directory_themselves() {
+    let mut commands = without_tests("cluster/src/commands");
+    commands.retain(|(path, _)| !path.starts_with("cluster/src/commands/up"));
+    assert_none(
+        &offences(
+            &commands,
+            &["remove_all", "remove_dir_all", "\"rm\"", "rm -r"],
+        ),
+        "delete through OutputDir, or work in a ScratchDir",
+    );
+}
+
 /// The YAML crate is archived, so it must be easy to replace.
 #[apply(fast!)]
 fn the_yaml_crate_is_named_in_one_file() {
@@ -290,7 +304,7 @@ fn every_property_test_is_seeded() {
 }
 
 /// The modules of `chaos` in layer order: each may use only earlier modules.
-const MODULES: [&str; 27] = [
+const MODULES: [&str; 28] = [
     "check_spec",
     "rss",
     "wilson",
@@ -300,6 +314,7 @@ const MODULES: [&str; 27] = [
     "fault",
     "system",
     "passwords",
+    "input_files",
     "plan",
     "record",
     "under_test",

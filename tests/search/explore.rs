@@ -60,7 +60,7 @@ fn mistakes_are_usage_errors() {
         ("explore chat --workload set", "fixed workload"),
         ("explore chat --for 0s", "above zero"),
         ("explore chat --shard 1/2", "--seed"),
-        ("explore chat --out .", "already contains an exploration"),
+        ("explore chat --out .", "contains exploration.json"),
         ("report merge .", "not a report that `explore` saved"),
     ] {
         let out = workdir.run(&arguments.split(' ').collect::<Vec<_>>());
@@ -132,7 +132,11 @@ fn shards_merge_into_one_verdict_and_an_interruption_keeps_its_results() {
     );
     assert_no_processes(&workdir);
     assert!(saved_report(&workdir, "out/1")["acknowledged"].as_u64() > Some(0));
-    assert!(!entries(&workdir, "out/1").contains(&"work".to_owned()));
+    assert!(
+        !entries(&workdir, "out/1")
+            .iter()
+            .any(|name| name.starts_with("paxosctl-"))
+    );
     let merged = workdir.run(&["report", "merge", "out"]);
     let stdout = &merged.expect_code(4).stdout;
     assert!(stdout.contains("1 shard missing: 2/2"), "{stdout}");

@@ -10,6 +10,7 @@ pub(super) const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// Reads a file of at most `limit` bytes.
 pub(super) fn read(path: &Path, limit: u64) -> Result<Vec<u8>> {
+    crate::input_files::record(path);
     let mut bytes = Vec::new();
     let read = File::open(path)?.take(limit + 1).read_to_end(&mut bytes)?;
     if read as u64 > limit {

@@ -11,6 +11,7 @@ use crate::program::cli::{ExportArgs, ExportFormat};
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::stdout_error;
 use crate::program::state::RunDir;
+use crate::program::state::output_dir::check_output;
 
 /// Writes the history, line by line.
 ///
@@ -36,6 +37,7 @@ pub fn export(args: &ExportArgs) -> Result<Exit, Failure> {
     };
     match &args.output {
         Some(path) => {
+            check_output(path)?;
             let failed = |error| Failure::file("write", path, error);
             let file = File::create(path).map_err(failed)?;
             write(Box::new(file)).map_err(failed)?;

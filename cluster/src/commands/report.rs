@@ -41,8 +41,9 @@ pub fn report(args: ReportArgs) -> Result<Exit, Failure> {
         return explore::report::show(&exploration, &args.reports, args.verbose)
             .map(|()| Exit::Success);
     }
-    let reports = Reports::new(args.reports, false)?.with_verbose(args.verbose);
     let dir = RunDir::open_with_result(&dir)?;
+    paxosctl_engine::input_files::record(&dir.result());
+    let reports = Reports::new(args.reports, false)?.with_verbose(args.verbose);
     let mut result = saved_result(&dir)?;
     // The directory may have been moved since.
     result.run_dir = Some(dir.path().display().to_string());

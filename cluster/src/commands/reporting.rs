@@ -17,6 +17,7 @@ use crate::program::cli::{Report, ReportKind};
 use crate::program::exit::Failure;
 use crate::program::output::{Stream, note, print, show, width};
 use crate::program::state::RunDir;
+use crate::program::state::output_dir::{check_output, is_free_for_page};
 
 /// The requested reports.
 #[derive(Debug)]
@@ -46,8 +47,9 @@ impl Reports {
     /// Stdout always gets a report: tables, unless another format is requested there.
     ///
     /// # Errors
-    /// HTML for several runs was requested without a file name.
+    /// HTML for several runs was requested without a file name, or a report would replace an input.
     pub fn new(mut requested: Vec<Report>, several_runs: bool) -> Result<Reports, Failure> {
+        check_outputs(&requested)?;
         let page = |report: &Report| report.kind == ReportKind::Html && report.path.is_none();
         if several_runs && requested.iter().any(page) {
             return Err(Failure::Usage(
@@ -253,8 +255,18 @@ impl Reports {
         let result = &checked.result;
         let base_name = format!("{}-s{}", result.plan, result.seed);
         let mut names = self.names.lock().expect("nobody panics");
+        let pages = self
+            .requested
+            .iter()
+            .filter(|report| self.several_runs && report.kind == ReportKind::Html);
+        let indexes = Vec::from_iter(pages.filter_map(|report| report.path.as_ref()));
         let name = std::iter::once(base_name.clone())
             .chain((2..).map(|number| format!("{base_name}-{number}")))
+            .filter(|name| {
+                indexes
+                    .iter()
+                    .all(|index| is_free_for_page(&sibling_path(index, name)))
+            })
             .find(|name| names.insert(name.clone()))
             .expect("there is always a next number");
         drop(names);
@@ -329,7 +341,15 @@ fn file_name(path: &Path) -> String {
         .map_or_else(String::new, |name| name.to_string_lossy().into_owned())
 }
 
+/// # Errors
+/// A report would replace an input.
+pub(super) fn check_outputs(requested: &[Report]) -> Result<(), Failure> {
+    let mut paths = requested.iter().filter_map(|report| report.path.as_deref());
+    paths.try_for_each(check_output)
+}
+
 pub(super) fn write(path: &Path, text: &str) -> Result<(), Failure> {
+    check_output(path)?;
     let made = match path.parent() {
         Some(parent) => fs::create_dir_all(parent),
         None => Ok(()),

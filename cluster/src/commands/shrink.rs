@@ -22,6 +22,7 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::{note, print};
 use crate::program::state::RunDir;
+use crate::program::state::output_dir::{self, OutputDir};
 pub(super) use processes::{MinimizeOptions, minimize_run, without_traffic_minimums};
 pub(super) use rate::{Measured, Reference, programs_checksum, sample_rate};
 
@@ -58,6 +59,7 @@ impl ShrinkRequest {
                 result.verdict.label()
             )));
         }
+        OutputDir::claim(dir.path(), output_dir::RUN)?;
         let plant = args.plant.as_ref().or(result.planted.as_ref());
         let plant = plant.map(|name| name.parse()).transpose()?;
         let defaults = MinimizeOptions::for_mode(result.world);

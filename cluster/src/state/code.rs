@@ -111,6 +111,7 @@ pub fn load(dir: &Path, levels: u32) -> Result<CodeCoverage, Failure> {
     let (path, mut sum) = (dir.join(FILE), CodeCoverage::default());
     match fs::read(&path) {
         Ok(bytes) => {
+            paxosctl_engine::input_files::record(&path);
             return CodeCoverage::from_json(&bytes).map_err(|problem| {
                 Failure::Usage(format!("cannot read {}: {problem}", path.display()))
             });

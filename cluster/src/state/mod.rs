@@ -1,5 +1,6 @@
 //! On-disk state under `.paxosctl`: running clusters and saved runs.
 
+pub(crate) mod bench_dir;
 mod checksummed;
 mod cluster;
 pub(crate) mod code;
@@ -9,6 +10,7 @@ mod fault_id;
 mod inputs;
 mod lookup;
 mod manual_faults;
+pub(crate) mod output_dir;
 mod pid_space;
 mod run_dir;
 mod secret;

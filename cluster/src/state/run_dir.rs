@@ -11,6 +11,7 @@ use paxosctl_engine::plan::shell_path;
 use paxosctl_tables::name::dir_name;
 
 use super::home;
+use super::output_dir::{self, OutputDir};
 use crate::program::clock::utc_stamp;
 use crate::program::exit::Failure;
 use crate::program::private_fs;
@@ -22,6 +23,8 @@ pub const MESSAGES_FILE: &str = "messages.jsonl";
 pub const NODES_DIR: &str = "nodes";
 /// Symlink to the latest run.
 const LATEST_LINK: &str = "latest";
+/// The entries that a run saves only once it has started.
+const RESULTS: &[&str] = &["history.jsonl", NODES_DIR, "recorded", "disks", "minimized"];
 
 /// Location at which runs are saved.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,18 +47,20 @@ pub struct RunDir {
 
 impl RunDir {
     /// # Errors
-    /// The directory cannot be created, or already holds a run.
+    /// The directory cannot be created, or already holds a run or other files with the names of one.
     pub fn create(location: &RunLocation, plan: &str, seed: u64) -> Result<RunDir, Failure> {
         let path = match location {
             RunLocation::Out(dir) => {
-                let run = RunDir { path: dir.clone() };
+                let output = OutputDir::claim(dir, output_dir::RUN)?;
                 // Servers started on an earlier run's disks would continue its chat.
-                if run.history().exists() || run.nodes().exists() {
+                if has_results(dir, &output) {
                     return Err(Failure::Usage(format!(
                         "{} already contains a run; choose another directory with --out, or remove it",
                         dir.display()
                     )));
                 }
+                // A run that could not start leaves its plan and its result.
+                output.clear()?;
                 make(dir)?;
                 dir.clone()
             }
@@ -91,7 +96,7 @@ impl RunDir {
             path: path.to_owned(),
         };
         if run.history().is_file() {
-            return Ok(run);
+            return Ok(run.recorded_as_input());
         }
         require_exists(path)?;
         let advice = if path.join("cluster.json").is_file() {
@@ -117,7 +122,7 @@ impl RunDir {
             path: path.to_owned(),
         };
         if run.result().is_file() {
-            return Ok(run);
+            return Ok(run.recorded_as_input());
         }
         require_exists(path)?;
         let advice = if run.history().is_file() {
@@ -129,6 +134,16 @@ impl RunDir {
             "{} is not a checked run: it has no result.json{advice}",
             path.display()
         )))
+    }
+
+    /// Protects the evidence of the run from being named as an output. Its reports can be made again.
+    fn recorded_as_input(self) -> RunDir {
+        let names = output_dir::RUN.iter().map(|(name, _)| self.path.join(name));
+        let evidence = names.filter(|path| {
+            ![self.result(), self.page()].contains(path) && !path.ends_with("coverage.lcov")
+        });
+        evidence.for_each(|path| paxosctl_engine::input_files::record(&path));
+        self
     }
 
     pub fn path(&self) -> &Path {
@@ -213,6 +228,15 @@ fn require_exists(path: &Path) -> Result<(), Failure> {
         "no such directory: {}{example}",
         path.display()
     )))
+}
+
+/// Whether a directory holds more than a run leaves that could not start, or an edited copy of its plan.
+fn has_results(dir: &Path, output: &OutputDir) -> bool {
+    let read = |name| fs::read_to_string(dir.join(name)).ok();
+    let source = serde_json::to_string(&read("plan.yaml")).unwrap_or_default();
+    let is_edited =
+        output.owns("plan.yaml") && read("plan.json").is_some_and(|plan| !plan.contains(&source));
+    is_edited || RESULTS.iter().any(|name| output.owns(name))
 }
 
 /// The symlink to the most recently started run under `home`.
@@ -319,6 +343,11 @@ mod tests {
         let location = RunLocation::Out(out.clone());
         let run = RunDir::create(&location, "churn", 1).expect("made");
         assert_eq!(run.path(), out);
+        run.save(
+            &run.resolved_plan(),
+            "{\n  \"path\": \"\",\n  \"source\": \"\"}",
+        )
+        .expect("saved");
         run.save(&run.history(), "").expect("saved");
         let error = RunDir::create(&location, "churn", 1).expect_err("used");
         assert_eq!(error.code(), 2);

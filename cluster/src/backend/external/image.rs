@@ -26,6 +26,7 @@ pub fn pin_images(plan: &mut Plan, pinned: &[String]) -> Result<(), Failure> {
     };
     services::print_notes(description, &plan.path, &plan.source);
     crate::program::redact::warn_about_literals(description);
+    paxosctl_engine::input_files::record_named_in(description);
     for name in description.images_mut() {
         let given = pinned
             .iter()

@@ -15,11 +15,11 @@ use paxosctl_judge::txn::Model;
 use serde::Serialize;
 
 use super::row;
-use super::work_dir::WorkDir;
 use crate::program::cli::{BenchCheckArgs, BenchSimArgs};
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::{note, print};
+use crate::program::state::bench_dir::WorkDir;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

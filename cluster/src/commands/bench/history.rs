@@ -11,12 +11,12 @@ use super::cluster::Cluster;
 use super::load::RunningLoad;
 use super::nodes::ChatCluster;
 use super::row::{self, LoadShape, format_time};
-use super::work_dir::WorkDir;
 use crate::program::cli::HistoryArgs;
 use crate::program::clock::monotonic;
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::print;
+use crate::program::state::bench_dir::WorkDir;
 
 /// Number of steps in which the history is filled. Each prints a line.
 const FILL_STEPS: u64 = 10;

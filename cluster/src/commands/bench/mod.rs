@@ -22,7 +22,6 @@ mod soak;
 mod startup;
 mod stats;
 mod throughput;
-mod work_dir;
 
 pub use peer_server::serve_in_host;
 

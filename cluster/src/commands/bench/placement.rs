@@ -13,7 +13,6 @@ use super::cluster::System;
 use super::etcd;
 use super::load_process::{LoadJob, LoadTarget, Rate};
 use super::row;
-use super::work_dir::WorkDir;
 use crate::program::backend::chat::{ChatBackend, ClusterSpec, HandedOver};
 use crate::program::clock::monotonic;
 use crate::program::exit::Failure;
@@ -25,6 +24,7 @@ use crate::program::process::{
 };
 use crate::program::randomness::random_u64;
 use crate::program::state::SECRET_FILE;
+use crate::program::state::bench_dir::WorkDir;
 
 const SERVERS: u16 = 3;
 /// The server in whose directory sync latency is measured.

@@ -16,7 +16,6 @@ use super::cluster::Cluster;
 use super::load::RunningLoad;
 use super::nodes::{ChatCluster, Usage};
 use super::row::{self, LoadShape, format_time};
-use super::work_dir::WorkDir;
 use crate::program::cli::SoakArgs;
 use crate::program::clock::monotonic;
 use crate::program::commands::log_compare;
@@ -24,6 +23,7 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::{note, print};
 use crate::program::randomness::default_seed;
+use crate::program::state::bench_dir::WorkDir;
 
 /// Delay between the end of one fault and the next, in milliseconds.
 const FAULT_GAP_MS: std::ops::Range<u64> = 500..3000;

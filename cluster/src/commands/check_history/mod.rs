@@ -15,6 +15,7 @@ use paxosctl_judge::txn;
 
 use crate::program::cli::{CheckArgs, HistoryModel, Output, Report, ReportKind};
 use crate::program::exit::{Exit, Failure};
+use crate::program::state::output_dir::is_free_for_page;
 use input::Input;
 use linear::LinearRequest;
 use operations::OperationsRequest;
@@ -81,7 +82,9 @@ pub fn check_histories(mut args: CheckArgs, model: HistoryModel) -> Result<Exit,
     let checker = |file: &PathBuf| {
         reject_directory(file)?;
         let mut args = args.clone();
-        args.reports.extend(html_report_for(&args, file));
+        args.reports.extend(html_report_for(&args, file)?);
+        paxosctl_engine::input_files::record(file);
+        super::reporting::check_outputs(&args.reports)?;
         checker_for(args, model, &Input::new(file))
     };
     let is_table = |report: &Report| report.kind == ReportKind::Table && report.path.is_none();
@@ -103,14 +106,23 @@ pub fn check_histories(mut args: CheckArgs, model: HistoryModel) -> Result<Exit,
 }
 
 /// The HTML report for a file, if `--directory` was given.
-fn html_report_for(args: &CheckArgs, file: &Path) -> Option<Report> {
-    let directory = args.transactions.directory.as_ref()?;
-    let mut name = file.file_name()?.to_owned();
+fn html_report_for(args: &CheckArgs, file: &Path) -> Result<Option<Report>, Failure> {
+    let Some((directory, name)) = args.transactions.directory.as_ref().zip(file.file_name()) else {
+        return Ok(None);
+    };
+    let mut name = name.to_owned();
     name.push(".html");
-    Some(Report {
+    let path = directory.join(name);
+    if !is_free_for_page(&path) {
+        return Err(Failure::Usage(format!(
+            "{} is not a report of paxosctl; move it, or choose another directory",
+            path.display()
+        )));
+    }
+    Ok(Some(Report {
         kind: ReportKind::Html,
-        path: Some(directory.join(name)),
-    })
+        path: Some(path),
+    }))
 }
 
 fn reject_directory(file: &Path) -> Result<(), Failure> {

@@ -41,6 +41,7 @@ use crate::program::private_fs;
 use crate::program::process::file_limit;
 use crate::program::progress::ProgressBoard;
 use crate::program::randomness::default_seed;
+use crate::program::state::output_dir::{self, OutputDir};
 use crate::program::state::{RunDir, RunLocation, home};
 
 /// Interval between progress lines when there is no progress bar.
@@ -54,7 +55,6 @@ const JOBS_PER_CORE: usize = 4;
 
 pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
     let begun = Instant::now();
-    let reports = Reports::new(args.reports.clone(), false)?.with_verbose(args.verbose);
     let interrupt = Interrupt::install()?;
     let board = ProgressBoard::new(args.progress, 0);
     let saved = match args.system.is_dir() {
@@ -115,8 +115,15 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
         (None, Some(_)) => 0,
         (None, None) => default_seed()? % 1_000_000,
     };
+    let reports = Reports::new(args.reports.clone(), false)?.with_verbose(args.verbose);
     let dir = match saved {
-        Some(dir) => dir,
+        Some(dir) if !dir.recorded().is_dir() => {
+            let dir = dir.path().display();
+            return Err(Failure::Usage(format!(
+                "{dir} has no recording of its disks; name its plan to record a new run"
+            )));
+        }
+        Some(dir) => OutputDir::claim(dir.path(), output_dir::RUN).map(|_| dir)?,
         None => {
             let location = args.out.clone();
             let location = location.map_or(RunLocation::Crashes(home()), RunLocation::Out);
@@ -283,10 +290,11 @@ impl<'a> CrashTest<'a> {
                 board.report_progress(&text, &object);
             }
         };
-        let scratch_dir = self.dir.path().join("tries");
+        let scratch_dir = self.dir.path();
         let bytes = budget.jobs as u64 * dir_size(&self.dir.recorded());
-        let scratch = ScratchDir::new(bytes, &scratch_dir);
-        let scratch = scratch.map_err(|error| Failure::file("make", &scratch_dir, error))?;
+        let scratch = ScratchDir::new(bytes, scratch_dir);
+        let scratch =
+            scratch.map_err(|error| Failure::file("create a directory in", scratch_dir, error))?;
         let tried = explore_crash_states(context, budget, scratch.dir(), &report);
         if let Some(bar) = bar {
             bar.finish_and_clear();

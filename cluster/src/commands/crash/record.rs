@@ -14,8 +14,6 @@
 //! - Chat only: `paxosctl crash chat`, or any plan for the built-in chat, tests it as a `log`, with the default load
 //!   and faults and without the balancer.
 
-use std::fs;
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -25,7 +23,6 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_engine::result::{Outcome, RunResult, Verdict};
 use paxosctl_engine::run::{self as run_loop, RunOutcome};
 use paxosctl_engine::system::Description;
-use paxosctl_hosts::remove_all;
 use paxosctl_text::sanitize;
 
 use super::super::check_run;
@@ -39,6 +36,7 @@ use crate::program::crash::{
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
 use crate::program::progress::ProgressBoard;
+use crate::program::state::output_dir::{self, OutputDir};
 use crate::program::state::{RunDir, RunLocation};
 
 /// Time for which each repeated recording continues past the point at which the servers were ready in the previous one.
@@ -166,12 +164,7 @@ impl Recorder<'_> {
     /// Replaces the saved run by the beginning of a new one.
     fn start_over(&self, plan: &Plan, reason: &str) -> Result<(), Failure> {
         let dir = self.dir;
-        let remove = || -> io::Result<()> {
-            remove_all(&dir.nodes())?;
-            remove_all(&dir.recorded())?;
-            fs::remove_file(dir.history())
-        };
-        remove().map_err(|error| Failure::file("empty", dir.path(), error))?;
+        OutputDir::claim(dir.path(), output_dir::RUN)?.clear()?;
         save::create_run_dir(&RunLocation::Out(dir.path().to_owned()), plan, self.seed)?;
         let mut display = self.board.run(None);
         display.message(reason);

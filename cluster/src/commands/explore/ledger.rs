@@ -21,6 +21,7 @@ pub(super) fn save(ledger: &Ledger, dir: &Path) -> Result<(), Failure> {
 /// The ledger at or in `path`, or else those of the shards below it; and the reasons that any cannot be read.
 pub(super) fn read(path: &Path) -> (Vec<Ledger>, Vec<String>) {
     let read_file = |file: &Path| {
+        paxosctl_engine::input_files::record(file);
         let bytes = fs::read(file).map_err(|error| error.to_string())?;
         Ledger::from_json(&decode(bytes).map_err(|error| error.reason)?)
     };

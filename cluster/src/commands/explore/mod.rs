@@ -17,7 +17,7 @@ mod storage;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use paxosctl_engine::explore::{Explorer, PASSING_DIR, Subject};
+use paxosctl_engine::explore::{Explorer, Subject};
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan;
 use paxosctl_engine::plan::shell_path;
@@ -35,6 +35,7 @@ use crate::program::interrupt::Interrupt;
 use crate::program::plans;
 use crate::program::private_fs;
 use crate::program::randomness::default_seed;
+use crate::program::state::output_dir::{EXPLORATION, OutputDir};
 use crate::program::state::{RunDir, RunLocation, home};
 use session::Session;
 
@@ -86,8 +87,8 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     }
 
     let interrupt = Interrupt::install()?;
-    let mut session = Session::new(explorer, args, &dir, &interrupt);
-    session.storage.project = plan::Project::of(base);
+    let storage = storage::Storage::new(&dir, plan::Project::of(base))?;
+    let mut session = Session::new(explorer, args, &dir, storage, &interrupt);
     let mut done = session.explore();
     if done.is_ok() && !args.no_shrink {
         let default = args.lasts.min(MAX_DEFAULT_SHRINK_TIME);
@@ -200,11 +201,7 @@ fn output_dir(args: &ExploreArgs, system: &str, seed: u64) -> Result<PathBuf, Fa
         return Ok(RunDir::create(&location, system, seed)?.path().to_owned());
     };
     let dir = super::run::series_dir(out.clone(), args.shard);
-    if dir.join(report::FILE).exists()
-        || [storage::RUNS, PASSING_DIR]
-            .iter()
-            .any(|it| dir.join(it).exists())
-    {
+    if OutputDir::claim(&dir, EXPLORATION)?.owns(report::FILE) {
         if args.shard.is_none() {
             let is_continued = args.continues.as_ref() == Some(out);
             let or_remove = if is_continued { "" } else { ", or remove it" };
@@ -217,7 +214,7 @@ fn output_dir(args: &ExploreArgs, system: &str, seed: u64) -> Result<PathBuf, Fa
     }
     // An existing directory may hold the user's own files.
     let is_new = !dir.exists();
-    RunDir::create(&RunLocation::Out(dir.clone()), system, seed)?;
+    private_fs::make_dir(&dir).map_err(|error| Failure::file("create", &dir, error))?;
     if is_new {
         private_fs::ignore_in_git(&dir);
     }

@@ -56,6 +56,7 @@ fn html(exploration: &Exploration, path: &Path) -> String {
 /// # Errors
 /// A path is a directory, or is not writable.
 pub(super) fn check_writable(requested: &[Report]) -> Result<(), Failure> {
+    super::super::reporting::check_outputs(requested)?;
     for path in requested.iter().filter_map(|report| report.path.as_deref()) {
         // An existing path may be a pipe, whose reader would take a trial write for the report.
         let checked = match fs::metadata(path) {
@@ -132,6 +133,7 @@ pub(in crate::program::commands) fn read(dir: &Path) -> Result<Option<Exploratio
     if !path.is_file() {
         return Ok(None);
     }
+    paxosctl_engine::input_files::record(&path);
     let text = fs::read_to_string(&path).map_err(|error| Failure::file("read", &path, error))?;
     let mut exploration = Exploration::from_json(&text).map_err(|error| {
         let path = path.display();

@@ -69,6 +69,7 @@ impl<'a> Session<'a> {
         mut explorer: Explorer,
         args: &'a ExploreArgs,
         dir: &'a Path,
+        storage: Storage,
         interrupt: &'a Interrupt,
     ) -> Session<'a> {
         explorer.set_limits(args.lasts, args.runs.is_some());
@@ -92,7 +93,7 @@ impl<'a> Session<'a> {
             dir,
             interrupt,
             args,
-            storage: Storage::new(dir),
+            storage,
             budget: Budget::start(args.lasts),
             failures_in_a_row: 0,
         }

@@ -5,13 +5,10 @@
 //! lose unsynced data all the same.
 
 use std::fs;
-use std::io;
-
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::explore::PASSING_DIR;
 use paxosctl_engine::plan::{Plan, Project};
-use paxosctl_hosts::remove_all;
 
 use super::super::check_run::CheckedRun;
 use super::super::run::save;
@@ -22,11 +19,11 @@ use crate::program::exit::Failure;
 use crate::program::output::note;
 use crate::program::private_fs;
 use crate::program::state::RunDir;
+use crate::program::state::output_dir::OutputDir;
 use crate::program::state::tree::{copy, size};
 
 /// The subdirectory of the saved runs.
 pub(super) const RUNS: &str = "runs";
-const WORK: &str = "work";
 const SUPERSEDED: &str = "superseded";
 /// Once the saved runs would exceed this size, further runs are saved without their servers' data.
 const MAX_SAVED_BYTES: u64 = 256 << 20;
@@ -39,35 +36,42 @@ const MIN_RUN_BYTES: u64 = 8 << 20;
 #[derive(Debug)]
 pub(super) struct Storage {
     dir: PathBuf,
+    /// The temporary directory of the first run, and of all others that do not fit in memory.
+    on_disk: ScratchDir,
     scratch: Option<ScratchDir>,
     /// The peak size of the first run.
     run_bytes: u64,
     saved_bytes: u64,
     is_measured: bool,
     /// The project to which the plans of saved runs refer.
-    pub project: Option<Project>,
+    project: Option<Project>,
     /// The runs that are saved only while the report suspects them.
     pub suspects: Vec<String>,
 }
 
 impl Storage {
-    pub fn new(dir: &Path) -> Storage {
-        Storage {
+    /// # Errors
+    /// The temporary directory cannot be created.
+    pub fn new(dir: &Path, project: Option<Project>) -> Result<Storage, Failure> {
+        let on_disk = ScratchDir::new(u64::MAX, dir);
+        Ok(Storage {
+            on_disk: on_disk.map_err(|error| Failure::file("create a directory in", dir, error))?,
             dir: dir.to_owned(),
             scratch: None,
             run_bytes: MIN_RUN_BYTES,
             saved_bytes: 0,
             is_measured: false,
-            project: None,
+            project,
             suspects: Vec::new(),
-        }
+        })
     }
 
     pub fn work_dir(&self, run: &str) -> PathBuf {
-        match &self.scratch {
-            Some(scratch) => scratch.dir().join(run),
-            None => self.dir.join(WORK).join(run),
-        }
+        self.scratch
+            .as_ref()
+            .unwrap_or(&self.on_disk)
+            .dir()
+            .join(run)
     }
 
     /// The parent directory for the runs of a minimization, whose syncs must be as fast as those of the search.
@@ -78,7 +82,7 @@ impl Storage {
 
     /// Whether the working directory has room for this many further runs, and for the others to grow.
     pub fn has_room(&self, runs: usize) -> bool {
-        let dir = self.scratch.as_ref().map_or(&*self.dir, ScratchDir::dir);
+        let dir = self.scratch.as_ref().unwrap_or(&self.on_disk).dir();
         let free = nix::sys::statvfs::statvfs(dir)
             .map_or(u64::MAX, |it| it.blocks_available() * it.fragment_size());
         free >= self.run_bytes * GROWTH * (runs as u64 + 1)
@@ -87,7 +91,7 @@ impl Storage {
     /// Measures the first run.
     pub fn sample(&mut self) {
         if !self.is_measured {
-            self.run_bytes = self.run_bytes.max(size(&self.dir.join(WORK)));
+            self.run_bytes = self.run_bytes.max(size(self.on_disk.dir()));
         }
     }
 
@@ -96,7 +100,7 @@ impl Storage {
         if !std::mem::replace(&mut self.is_measured, true) {
             let bytes = self.run_bytes * GROWTH * jobs.min(MIN_JOBS_IN_MEMORY) as u64;
             // Without a scratch directory, runs stay where the first one was.
-            self.scratch = ScratchDir::new(bytes, &self.dir.join(WORK)).ok();
+            self.scratch = ScratchDir::new(bytes, self.on_disk.dir()).ok();
         }
     }
 
@@ -140,20 +144,10 @@ impl Storage {
     }
 }
 
-impl Drop for Storage {
-    fn drop(&mut self) {
-        remove(&self.dir.join(WORK));
-    }
-}
-
+/// Deletes a run.
 pub(super) fn remove(dir: &Path) {
-    if let Err(error) = remove_all(dir)
-        && error.kind() != io::ErrorKind::NotFound
-    {
-        note(&format!(
-            "warning: cannot remove {}: {error}",
-            dir.display()
-        ));
+    if let Err(failure) = OutputDir::remove_run(dir) {
+        note(&format!("warning: {failure}"));
     }
 }
 
@@ -177,7 +171,6 @@ pub(super) fn supersede(dir: &Path) -> Result<(), Failure> {
             moved.map_err(|error| Failure::file("move", &from, error))?;
         }
     }
-    remove(&dir.join(WORK));
     note(&format!(
         "the earlier result of this shard no longer counts; it is now in {}",
         aside.display()
@@ -195,7 +188,7 @@ mod tests {
         let runs = ["cleared", "open", "finding"].map(|it| dir.path().join(RUNS).join(it));
         runs.iter()
             .for_each(|it| fs::create_dir_all(it).expect("created"));
-        let mut storage = Storage::new(dir.path());
+        let mut storage = Storage::new(dir.path(), None).expect("created");
         storage.suspects = vec!["cleared".to_owned(), "open".to_owned()];
         storage.remove_cleared(|run| run != "open");
         assert_eq!(runs.map(|it| it.exists()), [false, true, true]);

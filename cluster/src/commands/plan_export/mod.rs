@@ -18,6 +18,7 @@ use paxosctl_judge::OrderBy;
 
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::{note, print};
+use crate::program::state::output_dir::check_output;
 use crate::program::state::{Clusters, FaultRecord};
 
 /// Writes a plan of the faults injected since the cluster became ready. The cluster may be down by now.
@@ -63,6 +64,8 @@ pub fn export(
     match output {
         None => print(&text)?,
         Some(path) => {
+            paxosctl_engine::input_files::record(&clusters.cluster_dir(&name));
+            check_output(path)?;
             let written = match secrets {
                 Some(_) => write_private(path, &text),
                 None => fs::write(path, &text).map(|()| false),

@@ -10,7 +10,6 @@ use paxosctl_engine::plan::{Plan, Requirement};
 use paxosctl_engine::report::FailureGroups;
 use paxosctl_engine::result::{RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
-use paxosctl_hosts::remove_all;
 use paxosctl_text::sanitize;
 
 use super::deterministic::DeterministicRun;
@@ -34,6 +33,7 @@ use crate::program::interrupt::Interrupt;
 use crate::program::output::{note, print, streams_are_merged, width};
 use crate::program::process::file_limit;
 use crate::program::progress::{ProgressBoard, RunProgress};
+use crate::program::state::output_dir::OutputDir;
 use crate::program::state::{RunDir, RunLocation};
 use crate::program::supervisor::SupervisorSlot;
 
@@ -289,7 +289,11 @@ impl Runner<'_> {
 
 /// The directory of a discarded run would count as a run of the series.
 fn remove_run_dir(result: &RunResult) {
-    let _ = result.run_dir.as_deref().map(Path::new).map(remove_all);
+    let _ = result
+        .run_dir
+        .as_deref()
+        .map(Path::new)
+        .map(OutputDir::remove_run);
 }
 
 /// Reports the runs in order, and collects their results for the summary.

@@ -35,8 +35,9 @@ pub(in crate::program::commands) fn create_run_dir(
     seed: u64,
 ) -> Result<RunDir, Failure> {
     let dir = RunDir::create(location, &plan.name, seed)?;
-    dir.save(&dir.plan(), &plan.source)?;
+    // It comes first, because the other files are recognized by it.
     save_resolved_plan(&dir, plan)?;
+    dir.save(&dir.plan(), &plan.source)?;
     dir.save(&dir.schedule(), &timeline::render(plan, seed))?;
     if let Some(project) = Project::of(plan) {
         save_project(&dir, &project)?;

@@ -24,6 +24,7 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::output::{note, print, width};
 use crate::program::private_fs;
 use crate::program::state::RunLocation;
+use crate::program::state::output_dir::{OutputDir, SHARD};
 
 /// Written next to the saved runs.
 const SUMMARY_FILE: &str = "series.json";
@@ -199,6 +200,7 @@ impl ShardSummary {
     }
 
     fn read(path: &Path) -> Result<ShardSummary, Failure> {
+        paxosctl_engine::input_files::record(path);
         let text = fs::read_to_string(path).map_err(|error| Failure::file("read", path, error))?;
         let summary: ShardSummary = serde_json::from_slice(text.as_bytes()).map_err(|error| {
             let path = path.display();
@@ -228,6 +230,7 @@ pub(super) fn save(
     let (RunLocation::Below(dir), Some(shard)) = (&request.index, request.runs.shard) else {
         return Ok(());
     };
+    OutputDir::claim(dir, SHARD)?;
     let path = dir.join(SUMMARY_FILE);
     let text =
         serde_json::to_string_pretty(&ShardSummary::new(request, shard, runs, required_events))
@@ -239,6 +242,9 @@ pub(super) fn save(
 
 /// Sets aside the summary in `dir`, so that it does not count in place of an attempt that could not start.
 pub(super) fn supersede(dir: &Path) {
+    if OutputDir::claim(dir, SHARD).is_err() {
+        return;
+    }
     let (from, to) = (dir.join(SUMMARY_FILE), dir.join(SUPERSEDED_FILE));
     match fs::rename(&from, &to) {
         Ok(()) => note(&format!(

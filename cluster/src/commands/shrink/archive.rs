@@ -7,7 +7,6 @@ use paxosctl_engine::explain::{Sample, SavedRun};
 use paxosctl_engine::plan::{self, Plan, Project, emit, shell_path};
 use paxosctl_engine::result::{Explanation, RunResult};
 use paxosctl_engine::shrink::flaky::Trace;
-use paxosctl_hosts::remove_all;
 
 use crate::program::backend::external::{file_operations, remove_data};
 use crate::program::commands::check_run;
@@ -123,16 +122,4 @@ fn renumber(dir: &RunDir) -> Result<RunResult, Failure> {
     }
     save::save_resolved_plan(dir, &plan)?;
     Ok(check_run::saved_run(dir, &plan)?.result)
-}
-
-/// Removes the run of an earlier minimization.
-///
-/// # Errors
-/// It exists, and cannot be removed.
-pub(super) fn remove_saved(original: &RunDir) -> Result<(), Failure> {
-    let path = original.path().join(Explanation::RUN_DIR);
-    match path.exists() {
-        true => remove_all(&path).map_err(|error| Failure::file("remove", &path, error)),
-        false => Ok(()),
-    }
 }

@@ -13,7 +13,7 @@ use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::shrink::flaky::{self, ClaimGuard, Limits, Signature};
 use paxosctl_engine::under_test::ExecutionMode;
 
-use super::archive::{self, Archive};
+use super::archive::Archive;
 use super::outcome::{Minimized, SearchOutcome};
 use super::rate::programs_checksum;
 use super::runner::{SubprocessRunner, trace};
@@ -24,6 +24,7 @@ use crate::program::commands::run::deterministic::CoverageUse;
 use crate::program::commands::run::save::save_project;
 use crate::program::exit::Failure;
 use crate::program::state::RunDir;
+use crate::program::state::output_dir::OutputDir;
 
 const DEFAULT_TIME: Duration = Duration::from_secs(600);
 /// A run mostly waits, so there are two per core by default.
@@ -215,7 +216,7 @@ pub(in crate::program::commands) fn minimize_run(
         remarks += "# In another directory or after a rebuild, this seed may have another schedule: use `--runs`.\n";
     }
     let text = format!("# Violates `{check}`: {rate}.\n{remarks}{}", small.source);
-    archive::remove_saved(dir)?;
+    OutputDir::remove_run(&dir.path().join(Explanation::RUN_DIR))?;
     dir.save(&path, &text)?;
     let plan = expand_random(&plan, result.seed);
     let mut diagnosis = String::new();
