@@ -1,8 +1,8 @@
 //! Masks passwords in the output of nodes, before it is stored or shown.
 //!
 //! Text is masked where it enters paxosctl, and before it is truncated, so no report needs to know the passwords. What
-//! decides a verdict is read unmasked: the values of operations, the answers of probes and the texts that triggers wait
-//! for. The set of passwords belongs to the process: output is captured on threads that know nothing of the plan.
+//! decides a verdict is read unmasked: the values of operations, the answers of probes, and the output in which triggers,
+//! events, panics and `may_exit` are matched. The set of passwords belongs to the process: output is captured on threads that know nothing of the plan.
 
 use std::collections::BTreeMap;
 use std::fs::File;

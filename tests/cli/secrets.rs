@@ -176,3 +176,52 @@ fn a_password_that_is_an_ordinary_word_changes_no_verdict() {
     let output = workdir.run(&["run", "plan.yaml"]);
     assert!(format!("{:?}", output.expect_code(3)).contains("cannot connect"));
 }
+
+/// Prints lines whose words are passwords, and exits once in a way that it announces.
+const PRINTER: &str = r#"
+redis-server --save '' --protected-mode no --appendonly yes --appendfsync always > /dev/null &
+[ -e exited ] && wait
+until redis-cli keys '*' 2> /dev/null | grep -q .; do sleep 0.05; done
+echo "Zq7x@LOGIN.: damage"; echo "***********: decoy"; echo "thread 'a' panicked at kv.rs:7:2: a gap"
+echo '{"antithesis_assert":{"id":"panicked twice","display_type":"Reachable","hit":true,"condition":true}}' >> "$ANTITHESIS_SDK_LOCAL_OUTPUT"
+touch exited; echo "Zq7x@LOGIN.: leaving"; exit 1
+"#;
+
+#[apply(slow!)]
+fn output_is_matched_before_it_is_masked() {
+    require(&[Need::Hosts, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    workdir.write_file("kv.sh", PRINTER);
+    let description = "version: 1\nservers:\n  start: sh {here}/kv.sh\n  ready: {tcp: 6379}\n  may_exit: ['LOGIN.: leaving']\n  \
+                       env: {A: '{secret:LOGIN}', B_PASSWORD: panicked}\nclients: {speaks: redis}\nworkloads: [set]";
+    workdir.write_file("kv.yaml", description);
+    let events = "events: {damage: 'LOGIN.: damage', decoy: 'LOGIN.: decoy', twice: {reaches: panicked twice}}\n\
+                  forbid: [damage, decoy]";
+    workdir.write_file(
+        "plan.yaml",
+        &format!("{}{events}", PLAN.replace("500ms", "2s")),
+    );
+    let mut command = workdir.command(&["run", "plan.yaml", "--out", "run", "--report", "json"]);
+    let output = wait_for_exit(
+        command
+            .env("LOGIN", "Zq7x@LOGIN.")
+            .spawn()
+            .expect("it starts"),
+    );
+    let result = output.expect_code(1).json();
+    let counts = ["damage", "decoy", "twice"].map(|name| result["events"][name].as_u64());
+    assert_eq!(counts, [Some(1), Some(0), Some(1)]);
+    let read = |name: &str| fs::read_to_string(workdir.path().join(name)).expect(name);
+    assert!(!read("run/history.jsonl").contains("\"died\""));
+    assert!(output.stdout.contains("***********: damage"));
+    assert_no_secret(&workdir.path().join("run"));
+
+    workdir.write_file(
+        "kv.sh",
+        "echo \"thread 'a' panicked at kv.rs:7:2: a gap\"; exec redis-server --protected-mode no",
+    );
+    workdir.write_file("plan.yaml", &format!("{PLAN}forbid: [panic]"));
+    let mut command = workdir.command(&["run", "plan.yaml"]);
+    let output = wait_for_exit(command.env("LOGIN", "unused").spawn().expect("it starts"));
+    assert!(output.expect_code(1).stdout.contains("******** at kv.rs"));
+}

@@ -129,6 +129,19 @@ impl Plan {
         texts.collect()
     }
 
+    /// The texts with which the ids of assertions may be compared: those of events and of `reaches` triggers.
+    pub fn awaited_assertions(&self) -> Vec<String> {
+        let triggers = self.faults.iter().filter_map(|fault| fault.when.as_ref());
+        let reached = triggers.filter_map(|when| match when.activity()? {
+            super::Activity::Reaches(id) => Some(id.clone()),
+            _ => None,
+        });
+        let events = self.named_events().into_iter();
+        reached
+            .chain(events.flat_map(|(_, event)| event.patterns.clone()))
+            .collect()
+    }
+
     /// The effects of the plan's faults, including those that may be generated at random.
     pub(super) fn effects(&self) -> impl Iterator<Item = FaultEffect> {
         let random_kinds = self.random.iter().flat_map(|random| &random.pick);

@@ -33,6 +33,15 @@ const FAULT_SIGNALS: [i32; 5] = [4, 7, 8, 11, 31];
 /// SIGTRAP and SIGABRT.
 const ABORT_SIGNALS: [i32; 2] = [5, 6];
 
+/// The texts by which [`ExitStatus::crash`] recognizes a crash. Masking must leave them intact.
+#[rustfmt::skip]
+pub const CRASH_MARKERS: &[&str] = &[
+    "panic: ", "fatal error: ", "goroutine ", " panicked at ", "panicked", "JoinError::Panic", "note: ",
+    "stack backtrace:", "Traceback (most recent call last):", "in <module>", "in _run_module_as_main",
+    "Exception in thread \"main\"", "Unhandled exception. ", "Node.js v", "[signal ", "SIGSEGV", "SIGBUS", "SIGILL",
+    "SIGFPE", "==ERROR: AddressSanitizer",
+];
+
 /// The lines that a process may print between a fatal error and its exit, besides indented ones.
 const MAX_LAST_LINES: usize = 4;
 

@@ -34,7 +34,7 @@ use crate::stored::history::StoredEffect;
 use crate::workload::Operation;
 use crate::workload::watch::LastAcks;
 pub use damage::{ServerDisks, format_file_list, why_no_roll_back};
-pub use exit_status::{Crash, ExitStatus, reports_fault};
+pub use exit_status::{CRASH_MARKERS, Crash, ExitStatus, reports_fault};
 pub use expected_exit::ExpectedExit;
 pub use host_fault_rules::HostFaultTables;
 pub use jobs::{JobId, JobTable, RunningAction};

@@ -6,9 +6,9 @@ mod escapes;
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use super::output_timestamps::TimestampIndex;
 use crate::program::clock::monotonic;
 use crate::program::private_fs;
 use crate::program::process;
-use crate::program::redact::LogMasker;
+use crate::program::redact::{LogMasker, has_passwords};
 use crate::program::sync_util::lock;
 pub use escapes::{EscapeFilter, without_escapes};
 
@@ -60,6 +60,8 @@ pub struct OutputLog(Mutex<LogFile>);
 #[derive(Debug)]
 struct LogFile {
     file: File,
+    /// If there are passwords: a copy without masks, at the same offsets. It has no name, so it cannot be left behind.
+    unmasked: Option<File>,
     length: u64,
     retention: Retention,
     times: TimestampIndex,
@@ -74,13 +76,21 @@ impl OutputLog {
     pub fn open(path: &Path) -> io::Result<Arc<OutputLog>> {
         let file = private_fs::options().read(true).write(true).open(path)?;
         let length = file.metadata()?.len();
+        let unmasked = has_passwords().then(|| tempfile::tempfile_in(path.with_file_name(".")));
         Ok(Arc::new(OutputLog(Mutex::new(LogFile {
             file,
+            unmasked: unmasked.transpose()?,
             length,
             retention: RETENTION,
             times: TimestampIndex::open(path)?,
             masker: LogMasker::default(),
         }))))
+    }
+
+    /// The path of the output as it was printed, if that may differ from the log. It is for matching, and not for display.
+    pub fn unmasked(&self) -> Option<PathBuf> {
+        let fd = lock(&self.0).unmasked.as_ref()?.as_raw_fd();
+        Some(format!("/proc/self/fd/{fd}").into())
     }
 
     /// Appends to the log. If the disk is full, the output is lost and the program continues.
@@ -97,6 +107,9 @@ impl LogFile {
         // Keep the output even if its timestamp cannot be written.
         let _ = self.times.record(monotonic(), self.length);
         self.masker.append(&self.file, self.length, bytes)?;
+        if let Some(unmasked) = &self.unmasked {
+            unmasked.write_all_at(bytes, self.length)?;
+        }
         self.length += bytes.len() as u64;
         match self.length > self.retention.first + 2 * self.retention.newest {
             true => self.elide_middle(),
@@ -106,23 +119,23 @@ impl LogFile {
 
     /// Drops the middle of the file by moving the newest part up.
     fn elide_middle(&mut self) -> io::Result<()> {
-        let mut to = self.retention.first;
-        self.file.write_all_at(ELISION_MARK.as_bytes(), to)?;
-        to += ELISION_MARK.len() as u64;
-        let mut from = self.length - self.retention.newest;
+        let (from, to) = (
+            self.length - self.retention.newest,
+            self.retention.first + ELISION_MARK.len() as u64,
+        );
         let _ = self.times.elide(self.retention.first, from, to);
         let mut chunk = vec![0; CHUNK_BYTES];
-        while from < self.length {
-            let count = self.file.read_at(&mut chunk, from)?;
-            if count == 0 {
-                break;
+        for file in [&self.file].into_iter().chain(&self.unmasked) {
+            file.write_all_at(ELISION_MARK.as_bytes(), self.retention.first)?;
+            let mut moved = 0;
+            while let count @ 1.. = file.read_at(&mut chunk, from + moved)? {
+                file.write_all_at(&chunk[..count], to + moved)?;
+                moved += count as u64;
             }
-            self.file.write_all_at(&chunk[..count], to)?;
-            from += count as u64;
-            to += count as u64;
+            self.length = to + moved;
+            file.set_len(self.length)?;
         }
-        self.length = to;
-        self.file.set_len(to)
+        Ok(())
     }
 }
 

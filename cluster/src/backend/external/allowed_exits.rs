@@ -55,8 +55,7 @@ impl ExternalBackend {
     pub(super) fn restart_if_allowed(&mut self, index: usize, exit: &UnexpectedExit) -> bool {
         let (now, at_us) = (self.now(), self.now_us());
         let server = &mut self.servers[index];
-        let messages = &server.spec.options.may_exit;
-        if !exit.status.is_announced(&exit.last_lines, messages)
+        if !exit.is_announced
             || self.ready.is_none()
             || self.map.absent.contains(&server.name)
             || server.sandbox.is_stopping()

@@ -157,17 +157,20 @@ pub(super) struct Assertions {
     reported: BTreeSet<(AssertionKind, String, Option<bool>, Option<String>)>,
     /// The nodes whose unreadable assertions have been reported.
     unread: BTreeSet<String>,
+    /// The ids that the plan waits for. It has them in clear text, and they must match, so they are not masked.
+    awaited: Vec<String>,
     /// When the files were last read, on the monotonic clock.
     read_at: Duration,
 }
 
 impl Assertions {
     /// Removes the files of an earlier cluster. Call it before the first host starts.
-    pub fn new(map: &NodeMap) -> Assertions {
+    pub fn new(map: &NodeMap, awaited: Vec<String>) -> Assertions {
         let dir = map.root().join(DIR);
         let _ = remove_all(&dir);
         Assertions {
             dir,
+            awaited,
             outputs: map.assertion_outputs.clone(),
             files: BTreeMap::new(),
             reported: BTreeSet::new(),
@@ -200,7 +203,11 @@ impl Assertions {
             }
             let opens = tail.opens;
             let read = tail.read(&entry.path(), |line| {
-                let Some(record) = read_assertion(&node(), line, &redact::mask) else {
+                let mask = |text: &str| {
+                    let awaited = self.awaited.iter().find(|id| *id == text);
+                    awaited.cloned().unwrap_or_else(|| redact::mask(text))
+                };
+                let Some(record) = read_assertion(&node(), line, &mask) else {
                     if line.ends_with(b"\n") && AssertionRecord::is_expected_in(line) {
                         let line = String::from_utf8_lossy(line);
                         let quote = truncate(&redact::mask(line.trim_end()), MAX_QUOTE);

@@ -179,9 +179,14 @@ impl ExternalBackend {
         let ready_us = micros(self.ready.unwrap_or_default());
         for server in &self.servers {
             server.drain_output();
-            for log in server.log_paths(&self.map) {
+            for process in &server.spec.start {
+                let log = server.output_log(&process.name, &self.map);
                 let startup_bytes = counter.log_lengths.get(&log).copied().unwrap_or(0);
-                let output = SavedOutput::read(&log, startup_bytes);
+                let output = SavedOutput::read(
+                    &log,
+                    server.unmasked_log(&process.name).as_deref(),
+                    startup_bytes,
+                );
                 counter.count_lines(&server.name, &output, ready_us);
                 circumstances
                     .panics

@@ -83,7 +83,7 @@ mod tests {
     fn panics(text: &str) -> Vec<String> {
         let log = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(&log, text).expect("a log");
-        let output = SavedOutput::read(log.path(), 0);
+        let output = SavedOutput::read(log.path(), None, 0);
         find(&output)
             .into_iter()
             .map(|offset| describe(&output, offset))

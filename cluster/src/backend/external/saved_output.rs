@@ -6,12 +6,16 @@ use std::path::Path;
 use memchr::{memchr, memmem, memrchr};
 use paxosctl_engine::history::output_index::read_index;
 
-use crate::program::backend::common::output_capture::{ELISION_MARK, EscapeFilter};
+use crate::program::backend::common::output_capture::{
+    ELISION_MARK, EscapeFilter, without_escapes,
+};
 
 /// The text of a log, without escape sequences.
 #[derive(Debug)]
 pub(super) struct SavedOutput {
     text: Vec<u8>,
+    /// The text with its passwords masked, if it may have any. Lines are quoted from this.
+    masked: Option<Vec<u8>>,
     /// Offsets in `text`, each with the monotonic time in microseconds of the output from there on.
     times: Vec<(usize, u64)>,
     /// The offset in `text` at which the output of the startup ends.
@@ -19,9 +23,9 @@ pub(super) struct SavedOutput {
 }
 
 impl SavedOutput {
-    /// Reads a log whose first `startup_bytes` were printed before the run.
-    pub fn read(log: &Path, startup_bytes: usize) -> SavedOutput {
-        let mut text = fs::read(log).unwrap_or_default();
+    /// Reads a log whose first `startup_bytes` were printed before the run. Searches use its `unmasked` copy, if it has one.
+    pub fn read(log: &Path, unmasked: Option<&Path>, startup_bytes: usize) -> SavedOutput {
+        let mut text = fs::read(unmasked.unwrap_or(log)).unwrap_or_default();
         let (mut filter, mut times) = (EscapeFilter::default(), Vec::new());
         let (mut from, mut length, mut startup_end) = (0, 0, 0);
         // Removing escape sequences moves the text to which the index refers.
@@ -40,6 +44,7 @@ impl SavedOutput {
         text.truncate(length);
         SavedOutput {
             text,
+            masked: unmasked.map(|_| without_escapes(&fs::read(log).unwrap_or_default())),
             times,
             startup_end,
         }
@@ -68,7 +73,8 @@ impl SavedOutput {
 
     /// The lines from the one that contains an offset.
     pub fn lines_from(&self, offset: usize) -> impl Iterator<Item = String> {
-        let mut rest = &self.text[self.line_start(offset)..];
+        let shown = self.masked.as_ref().unwrap_or(&self.text);
+        let mut rest = shown.get(self.line_start(offset)..).unwrap_or_default();
         std::iter::from_fn(move || {
             if rest.is_empty() {
                 return None;
@@ -99,7 +105,7 @@ mod tests {
         let log = dir.path().join("output.log");
         fs::write(&log, "bad 1\n\x1b[31mbad\x1b[0m 2\nb\x1b[1mad 3").expect("a log");
         fs::write(index_path(&log), "10 0\n20 6\n30 21\n").expect("an index");
-        let output = SavedOutput::read(&log, 6);
+        let output = SavedOutput::read(&log, None, 6);
         let found = output.find_in_run("bad ").map(|offset| {
             let line = output.lines_from(offset).next().expect("a line");
             format!("{line} at {}", output.time_us(offset))

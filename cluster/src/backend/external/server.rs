@@ -408,6 +408,11 @@ impl Server {
         map.dir(&self.name).join(name)
     }
 
+    /// See [`OutputLog::unmasked`].
+    pub fn unmasked_log(&self, process: &str) -> Option<PathBuf> {
+        self.output_logs.get(process)?.unmasked()
+    }
+
     /// Time at which a process last printed this text since its last start. A readiness probe or a fault must watch for
     /// the text.
     pub fn printed_at(&self, text: &str) -> Option<Duration> {

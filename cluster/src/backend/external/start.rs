@@ -230,7 +230,7 @@ impl ExternalBackend {
             // Each host, disk and client takes several descriptors.
             file_limit::raise();
         }
-        let assertions = super::assertions::Assertions::new(&map);
+        let assertions = super::assertions::Assertions::new(&map, plan.awaited_assertions());
         let secret_files = super::secret_files::SecretFiles(map.clone());
         let network = Network::start(seed)?;
         if map.uses_names {

@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 
 use super::super::events::FATAL_PANIC_DELAY;
-use paxosctl_engine::under_test::{Crash, ExitStatus, ExpectedExit};
+use paxosctl_engine::under_test::{CRASH_MARKERS, Crash, ExitStatus, ExpectedExit};
 
 use super::{NodeMap, Server, ServerProcess};
 use crate::program::backend::common::output_capture::last_lines_from;
 use crate::program::clock::monotonic;
+use crate::program::redact::mask_except;
 
 /// Lines of output kept from a process that exited.
 const LAST_LINES: usize = 60;
@@ -21,6 +22,8 @@ pub struct UnexpectedExit {
     pub log: PathBuf,
     /// The end of its output, without that of the server's earlier processes.
     pub last_lines: Vec<String>,
+    /// Whether it printed one of the server's `may_exit` messages.
+    pub is_announced: bool,
 }
 
 impl Server {
@@ -114,10 +117,20 @@ impl Server {
         let running = &self.programs[index];
         running.output.drain();
         let log = self.output_log(&running.name, map);
+        let tail = |log: &PathBuf| last_lines_from(log, running.log_offset, LAST_LINES);
+        let mut last_lines = tail(&log);
+        let unmasked = self.unmasked_log(&running.name).as_ref().map(tail);
+        let printed = unmasked.unwrap_or_else(|| last_lines.clone());
+        // The checks classify the exit by the lines in the history.
+        if status.crash(&printed) != status.crash(&last_lines) {
+            let masked = mask_except(&printed.join("\n"), CRASH_MARKERS);
+            last_lines = masked.lines().map(str::to_owned).collect();
+        }
         UnexpectedExit {
             node: self.node_name(&running.name),
+            is_announced: status.is_announced(&printed, &self.spec.options.may_exit),
             status,
-            last_lines: last_lines_from(&log, running.log_offset, LAST_LINES),
+            last_lines,
             log,
         }
     }
