@@ -3,7 +3,7 @@
 use std::fs::{self, DirBuilder, OpenOptions, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The directory of clusters and runs, in the working directory.
 pub const HOME: &str = ".paxosctl";
@@ -18,6 +18,15 @@ pub fn make_dir(path: &Path) -> io::Result<()> {
         ignore_in_git(home);
     }
     Ok(())
+}
+
+/// Creates a directory with mode 0700 and a new name.
+pub(crate) fn make_unique_dir(parent: &Path, prefix: &str) -> io::Result<PathBuf> {
+    let mut builder = tempfile::Builder::new();
+    builder
+        .prefix(prefix)
+        .permissions(Permissions::from_mode(0o700));
+    builder.tempdir_in(parent).map(tempfile::TempDir::keep)
 }
 
 /// Keeps the secrets and server data in a directory out of version control, unless it has its own rules.

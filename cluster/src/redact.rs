@@ -19,6 +19,8 @@ use crate::program::output::note;
 use crate::program::sync_util::lock;
 
 static PASSWORDS: RwLock<Passwords> = RwLock::new(Passwords::new());
+/// The passwords that no plan has literally, which a saved directory must not hold.
+static SECRETS: RwLock<Passwords> = RwLock::new(Passwords::new());
 /// The values of the references, by the description's directory and the reference. A cluster keeps the values that it
 /// was started with, even if their files change.
 static RESOLVED: Mutex<BTreeMap<(PathBuf, String), String>> = Mutex::new(BTreeMap::new());
@@ -27,22 +29,39 @@ fn passwords() -> RwLockReadGuard<'static, Passwords> {
     PASSWORDS.read().unwrap_or_else(PoisonError::into_inner)
 }
 
+fn secrets() -> RwLockReadGuard<'static, Passwords> {
+    SECRETS.read().unwrap_or_else(PoisonError::into_inner)
+}
+
 /// From now on, masks the passwords of a system.
 pub fn register(description: &Description) {
-    let mut passwords = PASSWORDS.write().unwrap_or_else(PoisonError::into_inner);
-    passwords.add(description, &|reference| {
-        let value = resolve_secret(reference, &description.here)?;
-        let key = (description.here.clone(), reference.to_owned());
-        lock(&RESOLVED).insert(key, value.clone());
-        Some(value)
-    });
+    let resolve = |reference: &str| secret(reference, description);
+    let write =
+        |set: &'static RwLock<Passwords>| set.write().unwrap_or_else(PoisonError::into_inner);
+    write(&PASSWORDS).add(description, &resolve);
+    write(&SECRETS).add_resolved(description, &resolve);
 }
 
 /// The value of `{secret:REFERENCE}`.
 pub fn secret(reference: &str, description: &Description) -> Option<String> {
     let key = (description.here.clone(), reference.to_owned());
     let known = lock(&RESOLVED).get(&key).cloned();
-    known.or_else(|| resolve_secret(reference, &description.here))
+    let value = known.or_else(|| resolve_secret(reference, &description.here))?;
+    lock(&RESOLVED).insert(key, value.clone());
+    Some(value)
+}
+
+/// Whether the servers of a plan get a secret, and so must work outside the saved directory.
+pub fn needs_private_dir(plan: &Plan) -> bool {
+    plan.system.description().is_some_and(|description| {
+        register(description);
+        !secrets().is_empty()
+    })
+}
+
+/// See [`Passwords::occurs_in`].
+pub fn has_secret(data: &[u8], includes_short: bool) -> bool {
+    secrets().occurs_in(data, includes_short)
 }
 
 pub fn has_passwords() -> bool {
@@ -108,6 +127,10 @@ pub fn mask(text: &str) -> String {
     passwords().mask(text)
 }
 
+pub fn mask_all(texts: impl IntoIterator<Item = String>) -> Vec<String> {
+    texts.into_iter().map(|text| mask(&text)).collect()
+}
+
 /// Like [`mask`], but keeps the `markers` by which a text is classified, even if a password is one of their words.
 pub fn mask_except(text: &str, markers: &[&str]) -> String {
     let mut bytes = text.as_bytes().to_vec();
@@ -129,8 +152,19 @@ pub fn mask_plan(plan: &Plan) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
+
+    /// A description whose one reference has this value.
+    pub fn system_with_secret(value: &str) -> Description {
+        let text = format!(
+            "version: 1\nservers: {{start: 'kv {{secret:{value}}}', ready: {{tcp: 1}}}}\nclients: {{speaks: redis}}\nworkloads: [set]"
+        );
+        let system = paxosctl_engine::plan::parse_description("kv.yaml".as_ref(), &text)
+            .expect("it is valid");
+        lock(&RESOLVED).insert((system.here.clone(), value.to_owned()), value.to_owned());
+        system
+    }
 
     #[test]
     fn a_password_is_masked_across_writes() {

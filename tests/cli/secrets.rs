@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::harness::{Need, require};
 use crate::support::image_user::ImageUser;
 use crate::support::images::TestImage;
-use crate::support::{Workdir, wait_for_exit};
+use crate::support::{Workdir, wait_for_exit, wait_until};
 
 /// Part of every secret, and unchanged by escaping.
 const MARK: &str = "Zq7x";
@@ -44,12 +44,13 @@ claims: linearizable
 survives: [kill]
 "#;
 
-/// Prints all that the server knows in several encodings, and reports it in a violated assertion.
+/// Prints all that the server knows in several encodings, stores it, and reports it in a violated assertion.
 const START: &str = r#"
 all=$(echo "$@" $API_KEY $FILE_PASSWORD $URL $(cat /run/secrets/* /key))
 echo "received $(echo "$all" | grep -o Zq7x | wc -l) secrets: $all"
 for escape in '%40' '\\u0040' '\&#64;' "$(printf '\033[1m@')"; do echo "$all" | sed "s/@/$escape/g"; done
 echo "$all" | fold -w 7
+echo "$all" > hoard
 printf '{"antithesis_assert":{"id":"%s\\nforged","display_type":"%s","hit":true,"condition":false,"location":{"file":"%s"},"details":"%s"}}\n' \
   "$1" Always "$2" "$all" "$1" Sometimes "$2" "" >> "$ANTITHESIS_SDK_LOCAL_OUTPUT"
 exec redis-server --requirepass "$1" --save ''
@@ -108,8 +109,8 @@ fn run(user: &ImageUser, line: &str, code: i32) -> String {
 fn assert_no_secret(dir: &Path) {
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         let (path, kind) = (entry.path(), entry.file_type().expect("a type"));
-        // Crash states are exact copies of the servers' disks.
-        if kind.is_dir() && !path.ends_with("crash/disks") && !path.ends_with("crash/recorded") {
+        assert!(!path.to_string_lossy().contains(MARK), "{path:?}");
+        if kind.is_dir() && !path.ends_with(".paxosctl/private") {
             assert_no_secret(&path);
         } else if kind.is_file() {
             let bytes = fs::read(&path).expect("a file");
@@ -150,10 +151,20 @@ fn no_command_prints_or_saves_a_secret() {
         &format!("paxosctl crash plan.yaml --for 1s --jobs 1 --out out/crash {REPORTS}"),
         1,
     );
+    run(user, "paxosctl crash out/crash --for 1ms --jobs 1", 1);
+    for (run, file) in [
+        ("run", "nodes/s1/data/data/hoard"),
+        ("crash", "recorded/s1.disk"),
+    ] {
+        let private = private_dir(&user.path(&format!("out/{run}"))).expect(run);
+        assert!(private.join(file).is_file(), "{run}");
+    }
 
     let resume = "mkdir saved && cp -a out/run/nodes/s1/data saved/s1 && paxosctl up kv.yaml --on saved -d && \
                   grep -rq --include once.conf \"auth $IN_FILE_ONCE\" .paxosctl; found=$?; paxosctl down; exit $found";
     run(user, resume, 0);
+    // The working data of `up` stays as it is.
+    run(user, "rm .paxosctl/clusters/kv/s1/data/data/hoard", 0);
     assert_no_secret(&user.path(".paxosctl"));
 }
 
@@ -224,4 +235,138 @@ fn output_is_matched_before_it_is_masked() {
     let mut command = workdir.command(&["run", "plan.yaml"]);
     let output = wait_for_exit(command.env("LOGIN", "unused").spawn().expect("it starts"));
     assert!(output.expect_code(1).stdout.contains("******** at kv.rs"));
+}
+
+/// Stores its secret in files, in a file's name and in a link, and loses writes at a power loss.
+const HOARDER: &str = r#"
+echo "{\"token\": \"$TOKEN\"}" > settings.json; printf %s "$TOKEN" | base64 > encoded; ln -sf "$TOKEN" link
+echo plain > plain; echo "started with $TOKEN"
+exec redis-server --protected-mode no --appendonly yes --appendfsync no --appendfilename "$TOKEN"
+"#;
+
+const HOARDING_PLAN: &str = r#"
+version: 1
+system:
+  servers:
+    start: sh {here}/kv.sh
+    env: {TOKEN: "{secret:TOKEN}"}
+    files: {kv.conf: "auth {secret:TOKEN}"}
+    ready: {tcp: 6379}
+  clients: {speaks: redis}
+  workloads: [set]
+  claims: durable
+  survives: [power_off]
+cluster: {servers: 1}
+traffic: [{at: 0s, for: 1s, load: {clients: 1, rate: 50/s}}]
+settle: 1s
+faults: [{when: {writes: {s1: "appendonlydir/*"}, nth: 10}, power_off: s1, restart_after: 100ms}]
+"#;
+
+fn hoarder() -> Workdir {
+    require(&[Need::Hosts, Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    workdir.write_file("kv.sh", HOARDER);
+    workdir.write_file("plan.yaml", HOARDING_PLAN);
+    workdir.write_file("tmp/empty", "");
+    workdir
+}
+
+fn spawn(workdir: &Workdir, line: &str) -> std::process::Child {
+    let mut command = workdir.shell(line);
+    command
+        .env("TOKEN", format!("{MARK}-stored"))
+        .env("TMPDIR", workdir.path().join("tmp"));
+    command.spawn().expect("a shell")
+}
+
+/// Like [`run`], for the [`hoarder`].
+#[track_caller]
+fn hoard(workdir: &Workdir, line: &str, code: i32) -> String {
+    let output = wait_for_exit(spawn(workdir, line));
+    let printed = format!("{}{}", output.expect_code(code).stdout, output.stderr);
+    assert!(!printed.contains(MARK), "{printed}");
+    assert_no_secret(&workdir.path().join("out"));
+    printed
+}
+
+fn private_dir(run: &Path) -> Option<std::path::PathBuf> {
+    let pointer: serde_json::Value =
+        serde_json::from_slice(&fs::read(run.join("private.json")).ok()?).ok()?;
+    Some(pointer["private_dir"].as_str()?.into())
+}
+
+#[apply(slow!)]
+fn data_with_a_secret_stays_private_and_usable() {
+    let workdir = &hoarder();
+    for (options, dir) in [
+        ("", "out/run"),
+        ("--sim --trace --no-shrink", "out/simulated"),
+    ] {
+        let printed = hoard(
+            workdir,
+            &format!("paxosctl run plan.yaml {options} --out {dir} {REPORTS}"),
+            1,
+        );
+        assert!(printed.contains("nodes/s1/data/settings.json"), "{printed}");
+        let saved = workdir.path().join(dir);
+        let private = private_dir(&saved).expect("a private directory");
+        let read =
+            |run: &Path, name: &str| fs::read_to_string(run.join("nodes/s1").join(name)).ok();
+        assert!(
+            read(&saved, "output.log")
+                .expect("a log")
+                .contains("with ****")
+        );
+        assert_eq!(
+            read(&saved, "data/kv.conf").as_deref(),
+            Some("auth {secret:TOKEN}")
+        );
+        assert!(
+            read(&saved, "data/encoded").is_none()
+                && !saved.join("nodes/s1/data/link").is_symlink()
+        );
+        assert!(
+            read(&saved, "data/plain")
+                .and(read(&private, "data/plain"))
+                .is_some()
+        );
+        assert!(
+            read(&private, "data/settings.json")
+                .expect("kept")
+                .contains(MARK)
+        );
+        hoard(workdir, &format!("unset TOKEN; paxosctl check {dir}"), 1);
+    }
+}
+
+#[apply(slow!)]
+fn a_killed_command_leaves_no_secret_in_its_directory() {
+    let workdir = &hoarder();
+    workdir.write_file("plan.yaml", &HOARDING_PLAN.replace("for: 1s", "for: 60s"));
+    for (number, command) in ["run", "run --runs 2", "crash", "explore"]
+        .iter()
+        .enumerate()
+    {
+        // The directory of private runs is then inside the output.
+        let out = workdir.path().join(format!("out/{number}"));
+        fs::create_dir_all(&out).expect("a directory");
+        let line = format!("cd out/{number}; exec paxosctl {command} ../../plan.yaml --out .");
+        let mut child = spawn(workdir, &line);
+        wait_until("a server has stored its secret", || {
+            let found = wait_for_exit(spawn(workdir, "find out tmp -name plain | grep -q ."));
+            found.status.success().then_some(())
+        });
+        child.kill().expect("killed");
+        child.wait().expect("it has ended");
+        assert_no_secret(&out);
+        hoard(workdir, "find tmp -name plain -delete; true", 0);
+    }
+}
+
+#[apply(slow!)]
+fn a_kept_cluster_goes_on_with_its_data() {
+    let workdir = &hoarder();
+    let line = "paxosctl run plan.yaml --keep --out out/run; grep -q $TOKEN out/run/nodes/s1/data/kv.conf && \
+                paxosctl exec s1 -- cat plain; found=$?; paxosctl down; exit $found";
+    hoard(workdir, line, 0);
 }

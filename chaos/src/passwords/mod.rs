@@ -45,16 +45,21 @@ impl Passwords {
     /// Adds a system's literal passwords, the values of its references and its mounted secrets. `secret` looks up the
     /// argument of a `{secret:…}`.
     pub fn add(&mut self, system: &Description, secret: &dyn Fn(&str) -> Option<String>) {
+        literal_passwords(system)
+            .iter()
+            .for_each(|it| self.insert_with_parts(it));
+        self.add_resolved(system, secret);
+    }
+
+    /// Like [`Passwords::add`], without the literal passwords.
+    pub fn add_resolved(&mut self, system: &Description, secret: &dyn Fn(&str) -> Option<String>) {
         let sources = Sources::of(system);
         let values = sources.references.iter().filter_map(|name| secret(name));
         // References also pass the directories of installations, such as KAFKA_HOME.
         let is_dir = |value: &String| value.starts_with('/') && Path::new(value).is_dir();
-        for value in values.filter(|it| !is_dir(it)).chain(sources.literals) {
-            self.insert(&value);
-            sources::passwords_in_secret(&value)
-                .iter()
-                .for_each(|it| self.insert(it));
-        }
+        values
+            .filter(|it| !is_dir(it))
+            .for_each(|it| self.insert_with_parts(&it));
         for text in sources.files.iter().filter_map(|file| secret(file)) {
             let settings = text
                 .lines()
@@ -72,6 +77,14 @@ impl Passwords {
             // HTTP Basic authentication, which is long enough to be found even if the password is not.
             self.insert_encoded(&STANDARD_NO_PAD.encode(format!("{user}:{password}")));
         }
+    }
+
+    /// Adds a secret, and the passwords in it, as in a URL.
+    fn insert_with_parts(&mut self, secret: &str) {
+        self.insert(secret);
+        sources::passwords_in_secret(secret)
+            .iter()
+            .for_each(|it| self.insert(it));
     }
 
     /// Adds a password, also in base64 and hexadecimal.
@@ -123,6 +136,18 @@ impl Passwords {
 
     pub fn find(&self, text: &[u8]) -> Matches {
         self.patterns.find(text)
+    }
+
+    /// Whether bulk data contains a password. A short one, which counts as a whole word, is optional.
+    pub fn occurs_in(&self, data: &[u8], includes_short: bool) -> bool {
+        self.patterns.occurs_in(
+            data,
+            if includes_short {
+                1
+            } else {
+                search::MIN_SUBSTRING_BYTES
+            },
+        )
     }
 
     pub fn mask(&self, text: &str) -> String {

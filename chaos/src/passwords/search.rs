@@ -21,6 +21,11 @@ const ELLIPSES: [&str; 3] = ["…", " … ", "..."];
 /// Bound on the bytes of text for each byte of a password, which keeps the search linear in the text.
 const MAX_EXPANSION: usize = 64;
 
+/// The text on each side of an anchor that holds a fragment, even if that is escaped.
+const CONTEXT_BYTES: usize = 8 * FRAGMENT_BYTES;
+/// The length of a gram: a sample of bulk data.
+const GRAM_BYTES: usize = 4;
+
 /// The result of a search.
 #[derive(Debug)]
 pub struct Matches {
@@ -37,6 +42,14 @@ pub(super) struct Patterns {
     fragments: BTreeSet<[u8; FRAGMENT_BYTES]>,
     /// Whether two bytes, indexed by [`pair_index`], may begin a match. This rejects most offsets at once.
     may_begin: Vec<bool>,
+    /// The start of each pattern's longest run of letters and digits, which encoders leave as it is.
+    anchors: BTreeSet<Vec<u8>>,
+    /// Whether a gram, indexed by [`gram_index`], may be part of an anchor.
+    has_gram: Vec<bool>,
+}
+
+fn gram_index(gram: &[u8; GRAM_BYTES]) -> usize {
+    (u32::from_le_bytes(*gram).wrapping_mul(0x9e37_79b1) >> 16) as usize
 }
 
 fn pair_index(first: u8, second: u8) -> usize {
@@ -49,6 +62,8 @@ impl Patterns {
             by_first_byte: Vec::new(),
             fragments: BTreeSet::new(),
             may_begin: Vec::new(),
+            anchors: BTreeSet::new(),
+            has_gram: Vec::new(),
         }
     }
 
@@ -61,6 +76,16 @@ impl Patterns {
             return;
         }
         known.push(pattern.to_vec());
+        let runs = pattern
+            .split(|byte| !byte.is_ascii_alphanumeric())
+            .filter(|run| !run.is_empty());
+        let run = runs.max_by_key(|run| run.len()).unwrap_or(pattern);
+        let anchor = &run[..run.len().min(FRAGMENT_BYTES)];
+        self.anchors.insert(anchor.to_vec());
+        self.has_gram.resize(1 << 16, false);
+        for gram in (0..anchor.len()).map_while(|at| anchor[at..].first_chunk()) {
+            self.has_gram[gram_index(gram)] = true;
+        }
         for second in 0..=u8::MAX {
             self.may_begin[pair_index(pattern[0], second)] |=
                 !second.is_ascii_alphanumeric() || pattern.get(1) == Some(&second);
@@ -93,6 +118,49 @@ impl Patterns {
             ranges: search.ranges,
             resume_at: search.open_from.saturating_sub(MAX_ESCAPE_BYTES),
         }
+    }
+
+    /// Whether there is a match of at least `min_bytes`. This is about as fast as reading the text, because it follows patterns
+    /// only around their anchors. One pass finds all long anchors, by sampling so densely that it meets a gram of each.
+    pub fn occurs_in(&self, text: &[u8], min_bytes: usize) -> bool {
+        let (long, short): (Vec<_>, Vec<_>) = self
+            .anchors
+            .iter()
+            .partition(|anchor| anchor.len() >= 2 * GRAM_BYTES);
+        let around =
+            |at: usize, bytes: usize| &text[at.saturating_sub(bytes)..text.len().min(at + bytes)];
+        let is_match = |at| {
+            self.find(around(at, CONTEXT_BYTES))
+                .ranges
+                .iter()
+                .any(|range| range.len() >= min_bytes)
+        };
+        let has_anchor = |text: &[u8]| {
+            long.iter().any(|anchor| {
+                text.windows(anchor.len())
+                    .any(|it| it[0] == anchor[0] && it == *anchor)
+            })
+        };
+        if let Some(stride) = long
+            .iter()
+            .map(|anchor| anchor.len() + 1 - GRAM_BYTES)
+            .min()
+        {
+            let (has_gram, mut at) = (&self.has_gram[..1 << 16], 0);
+            while let Some(gram) = text.get(at..).and_then(<[u8]>::first_chunk) {
+                if has_gram[gram_index(gram)]
+                    && has_anchor(around(at, FRAGMENT_BYTES))
+                    && is_match(at)
+                {
+                    return true;
+                }
+                at += stride;
+            }
+        }
+        short
+            .iter()
+            .flat_map(|anchor| memmem::find_iter(text, anchor))
+            .any(is_match)
     }
 
     fn match_at(&self, search: &mut Search, at: usize) {

@@ -141,3 +141,31 @@ fn built_in_systems_have_no_passwords() {
         assert_eq!(found, BTreeSet::new(), "{}", system.name);
     }
 }
+
+#[test]
+fn passwords_are_found_in_data() {
+    let mut passwords = Passwords::new();
+    for password in ["p@ss/word", "pw", "#!?$%"] {
+        passwords.insert(password);
+    }
+    let encoded = STANDARD_NO_PAD.encode("u:p@ss/word");
+    for (text, is_long) in [
+        ("p@ss/word", true),
+        ("p%40ss%2Fword", true),
+        ("p@ss\\/word", true),
+        ("704073732f776f7264", true),
+        (&encoded, true),
+        ("#!?$%", true),
+        ("pw", false),
+    ] {
+        let data = [&[0xff; 500], text.as_bytes(), &[0; 500]].concat();
+        assert!(passwords.occurs_in(&data, true), "{text}");
+        assert_eq!(passwords.occurs_in(&data, false), is_long, "{text}");
+    }
+    passwords.insert("8letters");
+    for offset in 0..20 {
+        let data = format!("{}8letters", "-".repeat(offset));
+        assert!(passwords.occurs_in(data.as_bytes(), false), "{offset}");
+    }
+    assert!(!passwords.occurs_in(b"a word, upward", true));
+}

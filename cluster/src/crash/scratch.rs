@@ -1,14 +1,14 @@
 //! Scratch directory for testing crash states, on tmpfs if it fits: a database syncs hundreds of files at startup, and
 //! none of them needs to be durable.
 
-use std::fs::Permissions;
 use std::io;
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use nix::sys::statvfs::statvfs;
+
+use crate::program::private_fs;
 
 const SHM_DIR: &str = "/dev/shm";
 /// Free memory must be this multiple of the required size, to leave space for others.
@@ -30,13 +30,7 @@ impl ScratchDir {
     pub fn new(bytes: u64, parent: &Path) -> io::Result<ScratchDir> {
         let free =
             statvfs(SHM_DIR).map_or(0, |stats| stats.blocks_available() * stats.fragment_size());
-        let create_in = |parent: &Path| {
-            let mut builder = tempfile::Builder::new();
-            builder
-                .prefix("paxosctl-")
-                .permissions(Permissions::from_mode(0o700));
-            builder.tempdir_in(parent).map(tempfile::TempDir::keep)
-        };
+        let create_in = |parent: &Path| private_fs::make_unique_dir(parent, "paxosctl-");
         let fits = bytes.saturating_mul(HEADROOM_FACTOR) <= free;
         let in_memory = fits.then(|| create_in(Path::new(SHM_DIR)).ok()).flatten();
         let dir = in_memory.map_or_else(|| create_in(parent), Ok)?;

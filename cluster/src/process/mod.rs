@@ -19,6 +19,7 @@ pub(crate) mod trial;
 pub(crate) mod usage;
 pub(crate) mod wait;
 
+pub(crate) use dir_lock::DirLock;
 pub use dir_lock::{is_in_use, lock_dir};
 pub use handle::{Process, ProcessState, SIGNAL_TIMEOUT};
 pub use hosts::{NodeHosts, is_packet_rule, nth_address};

@@ -12,6 +12,7 @@ mod lookup;
 mod manual_faults;
 pub(crate) mod output_dir;
 mod pid_space;
+pub(crate) mod private_dir;
 mod run_dir;
 mod secret;
 pub(crate) mod tree;

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use paxosctl_hosts::remove_all;
 
+use super::private_dir;
 use crate::program::exit::Failure;
 
 /// The part of a file in which its signature is searched for.
@@ -47,6 +48,7 @@ pub(crate) const RUN: Layout = &[
     ("schedule.txt", &[IN_RUN, Mark::Signature(&["  servers "])]),
     ("history.sum", &[IN_RUN, Mark::Signature(&[" bytes, CRC32C "])]),
     ("result.json", &[IN_RUN, RESULT]), ("report.html", &[IN_RUN, PAGE]),
+    ("private.json", &[Mark::Signature(&["{\"private_dir\":"])]),
     ("room", &[IN_RUN]), ("reserve", &[IN_RUN]),
     ("execution.json", &[IN_RUN, Mark::Signature(&[",\"epoch\":"])]),
     ("calls.txt", &[IN_RUN]), ("first-calls.json", &[IN_RUN]),
@@ -82,6 +84,7 @@ impl OutputDir {
     /// # Errors
     /// Something else has one of the layout's names.
     pub fn claim(path: &Path, layout: Layout) -> Result<OutputDir, Failure> {
+        private_dir::exclude(path);
         let dir = OutputDir {
             path: path.to_owned(),
             layout,
@@ -122,6 +125,8 @@ impl OutputDir {
     /// # Errors
     /// One cannot be deleted.
     pub fn clear(&self) -> Result<(), Failure> {
+        private_dir::remove(&self.path)
+            .map_err(|error| Failure::file("empty", &self.path, error))?;
         let own = self.layout.iter().filter(|(name, _)| self.owns(name));
         // The entries by which others are recognized go last.
         for (name, marks) in Vec::from_iter(own).into_iter().rev() {

@@ -5,16 +5,18 @@ use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use paxosctl_engine::name::runs_dir_name;
-use paxosctl_engine::plan::shell_path;
+use paxosctl_engine::plan::{Plan, shell_path};
 use paxosctl_tables::name::dir_name;
 
-use super::home;
 use super::output_dir::{self, OutputDir};
+use super::private_dir::{self, PrivateDir};
+use super::{home, tree};
 use crate::program::clock::utc_stamp;
 use crate::program::exit::Failure;
-use crate::program::private_fs;
+use crate::program::{private_fs, redact};
 
 /// The log of messages between nodes, next to the nodes' directories.
 pub const MESSAGES_FILE: &str = "messages.jsonl";
@@ -24,7 +26,14 @@ pub const NODES_DIR: &str = "nodes";
 /// Symlink to the latest run.
 const LATEST_LINK: &str = "latest";
 /// The entries that a run saves only once it has started.
-const RESULTS: &[&str] = &["history.jsonl", NODES_DIR, "recorded", "disks", "minimized"];
+const RESULTS: &[&str] = &[
+    "history.jsonl",
+    NODES_DIR,
+    "private.json",
+    "recorded",
+    "disks",
+    "minimized",
+];
 
 /// Location at which runs are saved.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,9 +52,18 @@ pub enum RunLocation {
 #[derive(Debug, Clone)]
 pub struct RunDir {
     path: PathBuf,
+    /// Where the servers work, if the run is in progress and has secrets.
+    private: Option<Arc<PrivateDir>>,
 }
 
 impl RunDir {
+    fn at(path: &Path) -> RunDir {
+        RunDir {
+            path: path.to_owned(),
+            private: None,
+        }
+    }
+
     /// # Errors
     /// The directory cannot be created, or already holds a run or other files with the names of one.
     pub fn create(location: &RunLocation, plan: &str, seed: u64) -> Result<RunDir, Failure> {
@@ -66,6 +84,7 @@ impl RunDir {
             }
             RunLocation::Below(dir) => {
                 make(dir)?;
+                private_dir::exclude(dir);
                 create_unique(dir, &format!("{}-s{seed}", runs_dir_name(plan)))?
             }
             RunLocation::Home(home) | RunLocation::Crashes(home) => {
@@ -84,7 +103,7 @@ impl RunDir {
                 path
             }
         };
-        Ok(RunDir { path })
+        Ok(RunDir::at(&path))
     }
 
     /// Opens a saved run.
@@ -92,9 +111,7 @@ impl RunDir {
     /// # Errors
     /// The directory has no history.
     pub fn open(path: &Path) -> Result<RunDir, Failure> {
-        let run = RunDir {
-            path: path.to_owned(),
-        };
+        let run = RunDir::at(path);
         if run.history().is_file() {
             return Ok(run.recorded_as_input());
         }
@@ -118,9 +135,7 @@ impl RunDir {
     /// # Errors
     /// The directory has no result.
     pub fn open_with_result(path: &Path) -> Result<RunDir, Failure> {
-        let run = RunDir {
-            path: path.to_owned(),
-        };
+        let run = RunDir::at(path);
         if run.result().is_file() {
             return Ok(run.recorded_as_input());
         }
@@ -144,6 +159,65 @@ impl RunDir {
         });
         evidence.for_each(|path| paxosctl_engine::input_files::record(&path));
         self
+    }
+
+    /// If the plan has secrets, keeps the servers' files in a private directory until [`RunDir::publish`].
+    pub(crate) fn guarded(self, plan: &Plan) -> Result<RunDir, Failure> {
+        let private = PrivateDir::of(&self.path, redact::needs_private_dir(plan));
+        let private = private
+            .map_err(|error| Failure::file("create a private directory for", &self.path, error))?;
+        Ok(RunDir {
+            private: private.map(Arc::new),
+            ..self
+        })
+    }
+
+    /// Moves a run from a temporary directory to `to`, and leaves it [`RunDir::guarded`].
+    pub(crate) fn import(from: &Path, to: &Path, plan: &Plan) -> Result<RunDir, Failure> {
+        make(to)?;
+        let run = RunDir::at(to).guarded(plan)?;
+        let moved = || {
+            fs::read_dir(from)?.try_for_each(|entry| {
+                let name = entry?.file_name();
+                let dir = if name == NODES_DIR {
+                    run.work_dir()
+                } else {
+                    to
+                };
+                tree::rename(&from.join(&name), &dir.join(&name))
+            })
+        };
+        moved().map_err(|error| Failure::file("write", to, error))?;
+        Ok(run)
+    }
+
+    /// Saves those of the servers' files that hold no secret. Returns a note on the others.
+    pub(crate) fn publish(&self) -> Option<String> {
+        self.private.as_ref()?.publish()
+    }
+
+    /// The directory for files that may hold a secret.
+    pub(crate) fn work_dir(&self) -> &Path {
+        self.private
+            .as_ref()
+            .map_or(&self.path, |private| &private.path)
+    }
+
+    /// The path of an entry that may hold a secret: in the saved directory once it is there.
+    pub(crate) fn locate(&self, name: &str) -> PathBuf {
+        let saved = self.path.join(name);
+        if saved.exists() {
+            saved
+        } else {
+            self.work_dir().join(name)
+        }
+    }
+
+    /// Deletes what a recording left, so that another can take its place.
+    pub(crate) fn remove_recording(&self) -> io::Result<()> {
+        paxosctl_hosts::remove_all(&self.nodes())?;
+        paxosctl_hosts::remove_all(&self.recorded())?;
+        fs::remove_file(self.history())
     }
 
     pub fn path(&self) -> &Path {
@@ -190,7 +264,7 @@ impl RunDir {
 
     /// Recordings of the servers' disk operations, if any.
     pub fn recorded(&self) -> PathBuf {
-        self.path.join("recorded")
+        self.locate("recorded")
     }
 
     /// Result of the crash-state exploration.
@@ -198,14 +272,9 @@ impl RunDir {
         self.path.join("cuts.json")
     }
 
-    /// The crash states from which the system did not recover, one directory per failure.
-    pub fn disks(&self) -> PathBuf {
-        self.path.join("disks")
-    }
-
     /// Parent of the nodes' directories.
     pub fn nodes(&self) -> PathBuf {
-        self.path.join(NODES_DIR)
+        self.locate(NODES_DIR)
     }
 
     /// # Errors

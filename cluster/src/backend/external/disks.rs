@@ -18,6 +18,7 @@ use super::ExternalBackend;
 use super::events::FATAL_PANIC_DELAY;
 use super::server::UnexpectedExit;
 use crate::program::clock::monotonic;
+use crate::program::redact::{mask, mask_all};
 
 /// Reason that a fault cannot be injected into an ordinary directory.
 const NO_FAULT_DISK: &str = "it has no fault-injecting disk";
@@ -266,7 +267,12 @@ pub(super) fn damage(disk: &Disk, action: &Action) -> NodeChange {
 }
 
 fn unchanged(node: &str, error: &io::Error) -> NodeChange {
-    NodeChange::noop(node, &format!("its disk cannot be changed: {error}"))
+    NodeChange::noop(node, &mask(&format!("its disk cannot be changed: {error}")))
+}
+
+fn mask_flipped(mut flipped: Flipped) -> Flipped {
+    flipped.file = mask(&flipped.file);
+    flipped
 }
 
 /// `None` if the pattern matches nothing that could be damaged.
@@ -280,15 +286,15 @@ fn damage_files(
     Ok(match damage {
         DiskDamage::FlipByte { place } => {
             let byte = disk.flip_files(pattern, place, seed)?;
-            byte.map(|byte| NodeChange::flipped(node, byte))
+            byte.map(|byte| NodeChange::flipped(node, mask_flipped(byte)))
         }
         DiskDamage::Wipe => {
             let removed = disk.remove_files(pattern)?.into_iter();
-            let files: Vec<String> = removed.map(|(file, _)| file).collect();
+            let files = mask_all(removed.map(|(file, _)| file));
             (!files.is_empty()).then_some(NodeChange::FilesRemoved { node, files })
         }
         DiskDamage::RollBack => {
-            let files = disk.restore_files(pattern)?;
+            let files = mask_all(disk.restore_files(pattern)?);
             (!files.is_empty()).then_some(NodeChange::FilesRestored { node, files })
         }
         DiskDamage::PowerLoss { .. } => {
@@ -303,7 +309,7 @@ fn no_such_files(disk: &Disk, pattern: &FilePattern) -> io::Result<String> {
         .files(None)?
         .into_iter()
         .filter(|(_, bytes)| *bytes > 0);
-    let files: Vec<String> = written.rev().map(|(file, _)| file).collect();
+    let files = mask_all(written.rev().map(|(file, _)| file));
     Ok(match files.is_empty() {
         true => "its files are empty".to_owned(),
         false => format!(
@@ -319,7 +325,9 @@ impl ServerDisks for OfflineDisk<'_> {
             .0
             .flip(region, seed)
             .map_err(|error| unchanged(name, &error))?;
-        flipped.ok_or_else(|| NodeChange::noop(name, "its files are empty"))
+        flipped
+            .map(mask_flipped)
+            .ok_or_else(|| NodeChange::noop(name, "its files are empty"))
     }
 
     fn wipe(&mut self, name: &str) -> Result<u64, NodeChange> {
@@ -333,7 +341,9 @@ impl ServerDisks for OfflineDisk<'_> {
         seed: u64,
     ) -> Result<LostData, NodeChange> {
         let lost = self.0.lose_unsynced(seed, keep, false);
-        lost.map_err(|error| unchanged(name, &error))
+        let mut lost = lost.map_err(|error| unchanged(name, &error))?;
+        lost.files = mask_all(lost.files);
+        Ok(lost)
     }
 
     fn roll_back(&mut self, name: &str) -> Result<(), NodeChange> {

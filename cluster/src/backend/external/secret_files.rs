@@ -16,6 +16,8 @@ use paxosctl_hosts::remove_all;
 use super::node_map::{NodeMap, ProcessShare};
 use super::start::StartError;
 use crate::program::output::note;
+use crate::program::private_fs;
+use crate::program::process::{DirLock, lock_dir};
 
 /// A file that a server has made larger than this is the server's own data.
 const MAX_FILE_BYTES: u64 = 16 << 20;
@@ -24,7 +26,26 @@ const MIN_DISTINCT_BYTES: usize = 5;
 
 /// Conceals the secrets when it is dropped, which must be after the nodes.
 #[derive(Debug)]
-pub(super) struct SecretFiles(pub NodeMap);
+pub(super) struct SecretFiles {
+    map: NodeMap,
+    /// Shows that the nodes' directories are in use, so that they are not moved.
+    _lock: Option<DirLock>,
+}
+
+impl SecretFiles {
+    pub fn new(map: &NodeMap) -> SecretFiles {
+        let lock = || {
+            private_fs::make_dir(map.root())
+                .and_then(|()| lock_dir(map.root()))
+                .ok()
+        };
+        let _lock = (!paxosctl_sim::guest::is_simulated()).then(lock).flatten();
+        SecretFiles {
+            map: map.clone(),
+            _lock,
+        }
+    }
+}
 
 /// The directory of the files with secrets that a node mounts.
 pub(super) fn mounts_dir(node: &str, map: &NodeMap) -> PathBuf {
@@ -33,7 +54,7 @@ pub(super) fn mounts_dir(node: &str, map: &NodeMap) -> PathBuf {
 
 impl Drop for SecretFiles {
     fn drop(&mut self) {
-        let map = &self.0;
+        let map = &self.map;
         let servers = map.servers.iter().map(|server| &server.name);
         for node in servers.chain(map.description.sidecars.keys()) {
             let spec = map.description.server_spec(node);

@@ -231,7 +231,7 @@ impl ExternalBackend {
             file_limit::raise();
         }
         let assertions = super::assertions::Assertions::new(&map, plan.awaited_assertions());
-        let secret_files = super::secret_files::SecretFiles(map.clone());
+        let secret_files = super::secret_files::SecretFiles::new(&map);
         let network = Network::start(seed)?;
         if map.uses_names {
             paxosctl_hosts::internal::set_directory(&network, map.directory(Vec::new()));

@@ -114,7 +114,7 @@ impl ExternalBackend {
                 return format!(
                     "it is in {}'s file {}, but only stdout and stderr are searched: have the server log there",
                     server.name,
-                    message(&file)
+                    message(&crate::program::redact::mask(&file))
                 );
             }
         }

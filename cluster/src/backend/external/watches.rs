@@ -123,7 +123,7 @@ impl State {
             armed.matches += 1;
             if armed.matches >= armed.watch.occurrence {
                 let stage = if event.is_done { "after" } else { "before" };
-                let path = event.path.to_string_lossy();
+                let path = crate::program::redact::mask(&event.path.to_string_lossy());
                 armed.fired = Some(Firing {
                     server: server.to_owned(),
                     text: format!("{stage} {server} {name} ./{}", message(&path)),

@@ -116,11 +116,11 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
         (None, None) => default_seed()? % 1_000_000,
     };
     let reports = Reports::new(args.reports.clone(), false)?.with_verbose(args.verbose);
-    let dir = match saved {
+    let dir = match saved.map(|dir| dir.guarded(&plan)).transpose()? {
         Some(dir) if !dir.recorded().is_dir() => {
             let dir = dir.path().display();
             return Err(Failure::Usage(format!(
-                "{dir} has no recording of its disks; name its plan to record a new run"
+                "{dir} has no recording of its disks, or one with a secret that stayed on another machine; name its plan to record a new run"
             )));
         }
         Some(dir) => OutputDir::claim(dir.path(), output_dir::RUN).map(|_| dir)?,
@@ -290,7 +290,7 @@ impl<'a> CrashTest<'a> {
                 board.report_progress(&text, &object);
             }
         };
-        let scratch_dir = self.dir.path();
+        let scratch_dir = self.dir.work_dir();
         let bytes = budget.jobs as u64 * dir_size(&self.dir.recorded());
         let scratch = ScratchDir::new(bytes, scratch_dir);
         let scratch =
@@ -314,17 +314,20 @@ impl<'a> CrashTest<'a> {
     /// Saves the result and the failing crash states.
     fn save(&self, tried: &Exploration) -> Result<(), Failure> {
         // Keep the crash states from earlier explorations of the same recording.
-        let earlier = (1..).take_while(|number| self.dir.disks().join(number.to_string()).exists());
+        let state = |number: usize| self.dir.locate(&format!("disks/{number}"));
+        let earlier = (1..).take_while(|number| state(*number).exists());
         let first = earlier.count() + 1;
         for (number, found) in (first..).zip(&tried.findings) {
             for (server, files) in (1..).zip(&found.disks) {
-                let dir = self.dir.disks().join(format!("{number}/s{server}"));
+                let dir = state(number).join(format!("s{server}"));
                 let made = private_fs::make_dir(&dir).and_then(|()| files.write(&dir));
                 made.map_err(|error| Failure::file("write", &dir, error))?;
             }
         }
+        // This decides where each crash state is.
+        self.dir.publish();
         let reproduce_command = |found: usize| {
-            let disks = self.dir.disks().join((first + found).to_string());
+            let disks = state(first + found);
             format!(
                 "paxosctl up {} --name crash-state --fresh --on {}",
                 shell_path(self.system),

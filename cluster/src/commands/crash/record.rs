@@ -36,8 +36,7 @@ use crate::program::crash::{
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
 use crate::program::progress::ProgressBoard;
-use crate::program::state::output_dir::{self, OutputDir};
-use crate::program::state::{RunDir, RunLocation};
+use crate::program::state::RunDir;
 
 /// Time for which each repeated recording continues past the point at which the servers were ready in the previous one.
 /// The margins grow, because a server may be ready long before it acknowledges anything.
@@ -164,8 +163,9 @@ impl Recorder<'_> {
     /// Replaces the saved run by the beginning of a new one.
     fn start_over(&self, plan: &Plan, reason: &str) -> Result<(), Failure> {
         let dir = self.dir;
-        OutputDir::claim(dir.path(), output_dir::RUN)?.clear()?;
-        save::create_run_dir(&RunLocation::Out(dir.path().to_owned()), plan, self.seed)?;
+        dir.remove_recording()
+            .map_err(|error| Failure::file("empty", dir.path(), error))?;
+        save::begin(dir, plan, self.seed)?;
         let mut display = self.board.run(None);
         display.message(reason);
         display.finish();

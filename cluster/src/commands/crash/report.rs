@@ -9,6 +9,7 @@ use paxosctl_text::sanitize;
 
 use super::super::event_format::count;
 use crate::program::crash::{Cause, CrashFinding, Exploration, FailureKind, LossTest};
+use crate::program::redact::{mask, mask_all};
 
 /// The check's name.
 const POWER_CUTS: &str = "power-cuts";
@@ -30,7 +31,7 @@ impl Exploration {
             let evidence = format!(
                 "a restart fails although the disk loses nothing, but the crash states lack {}, which a server wrote outside \
                  its breakable disk; put its directory into `volumes`",
-                sanitize(&file.display().to_string())
+                sanitize(&mask(&file.to_string_lossy()))
             );
             let conclusion = Conclusion::Inconclusive(ReasonCode::DataOutsideDisk);
             return CheckResult::new(POWER_CUTS, conclusion, evidence).with_comparisons(0);
@@ -150,7 +151,7 @@ impl CrashFinding {
             true => format!("s{} {missing}", server + 1),
             false => missing.to_string(),
         });
-        let mut missing: Vec<String> = missing.collect();
+        let mut missing: Vec<String> = mask_all(missing);
         let more = missing.len().saturating_sub(MAX_LOSSES_LISTED);
         missing.truncate(MAX_LOSSES_LISTED);
         if more > 0 {

@@ -87,7 +87,7 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     }
 
     let interrupt = Interrupt::install()?;
-    let storage = storage::Storage::new(&dir, plan::Project::of(base))?;
+    let storage = storage::Storage::new(&dir, base)?;
     let mut session = Session::new(explorer, args, &dir, storage, &interrupt);
     let mut done = session.explore();
     if done.is_ok() && !args.no_shrink {

@@ -17,10 +17,10 @@ use crate::program::backend::external::remove_data;
 use crate::program::crash::ScratchDir;
 use crate::program::exit::Failure;
 use crate::program::output::note;
-use crate::program::private_fs;
-use crate::program::state::RunDir;
 use crate::program::state::output_dir::OutputDir;
-use crate::program::state::tree::{copy, size};
+use crate::program::state::tree::size;
+use crate::program::state::{RunDir, private_dir};
+use crate::program::{private_fs, redact};
 
 /// The subdirectory of the saved runs.
 pub(super) const RUNS: &str = "runs";
@@ -52,8 +52,9 @@ pub(super) struct Storage {
 impl Storage {
     /// # Errors
     /// The temporary directory cannot be created.
-    pub fn new(dir: &Path, project: Option<Project>) -> Result<Storage, Failure> {
-        let on_disk = ScratchDir::new(u64::MAX, dir);
+    pub fn new(dir: &Path, base: &Plan) -> Result<Storage, Failure> {
+        let parent = redact::needs_private_dir(base).then(private_dir::root);
+        let on_disk = ScratchDir::new(u64::MAX, parent.as_deref().unwrap_or(dir));
         Ok(Storage {
             on_disk: on_disk.map_err(|error| Failure::file("create a directory in", dir, error))?,
             dir: dir.to_owned(),
@@ -61,7 +62,7 @@ impl Storage {
             run_bytes: MIN_RUN_BYTES,
             saved_bytes: 0,
             is_measured: false,
-            project,
+            project: Project::of(base),
             suspects: Vec::new(),
         })
     }
@@ -131,11 +132,9 @@ impl Storage {
         }
         self.saved_bytes += size(from);
         let to = self.dir.join(to);
-        let moved = private_fs::make_dir(to.parent().unwrap_or(&self.dir))
-            .and_then(|()| fs::rename(from, &to).or_else(|_| copy(from, &to)));
+        let imported = RunDir::import(from, &to, plan);
         remove(from);
-        moved.map_err(|error| Failure::file("write", &to, error))?;
-        let dir = RunDir::open_with_result(&to)?;
+        let dir = imported?;
         if let Some(project) = &self.project {
             save::save_portable_plan(&dir, project, plan)?;
         }
@@ -188,7 +187,8 @@ mod tests {
         let runs = ["cleared", "open", "finding"].map(|it| dir.path().join(RUNS).join(it));
         runs.iter()
             .for_each(|it| fs::create_dir_all(it).expect("created"));
-        let mut storage = Storage::new(dir.path(), None).expect("created");
+        let plan = crate::program::plans::load("quickstart".as_ref()).expect("a plan");
+        let mut storage = Storage::new(dir.path(), &plan).expect("created");
         storage.suspects = vec!["cleared".to_owned(), "open".to_owned()];
         storage.remove_cleared(|run| run != "open");
         assert_eq!(runs.map(|it| it.exists()), [false, true, true]);

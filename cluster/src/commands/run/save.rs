@@ -35,15 +35,29 @@ pub(in crate::program::commands) fn create_run_dir(
     seed: u64,
 ) -> Result<RunDir, Failure> {
     let dir = RunDir::create(location, &plan.name, seed)?;
+    // A trial's directory is temporary. The trial is guarded if it is imported.
+    let dir = if is_trial() { dir } else { dir.guarded(plan)? };
+    begin(&dir, plan, seed).map(|()| dir)
+}
+
+/// Saves the plan and its schedule.
+///
+/// # Errors
+/// The files cannot be written.
+pub(in crate::program::commands) fn begin(
+    dir: &RunDir,
+    plan: &Plan,
+    seed: u64,
+) -> Result<(), Failure> {
     // It comes first, because the other files are recognized by it.
-    save_resolved_plan(&dir, plan)?;
+    save_resolved_plan(dir, plan)?;
     dir.save(&dir.plan(), &plan.source)?;
     dir.save(&dir.schedule(), &timeline::render(plan, seed))?;
     if let Some(project) = Project::of(plan) {
-        save_project(&dir, &project)?;
+        save_project(dir, &project)?;
     }
-    reserve_space(&dir);
-    Ok(dir)
+    reserve_space(dir);
+    Ok(())
 }
 
 /// # Errors
@@ -184,7 +198,7 @@ fn reserve_space(dir: &RunDir) {
     }
 }
 
-/// Records the run directory in the result, and saves the result and its HTML report. `truncated` is the reason that the
+/// Publishes the servers' files, records the run directory in the result, and saves the result and its HTML report. `truncated` is the reason that the
 /// history was truncated, if it was.
 ///
 /// # Errors
@@ -195,6 +209,7 @@ pub(in crate::program::commands) fn finish(
     truncated: Option<String>,
 ) -> Result<CheckedRun, Failure> {
     let _ = fs::remove_file(dir.path().join(RESERVE_FILE));
+    checked.result.notes.extend(dir.publish());
     if truncated.is_some() && checked.result.verdict == Verdict::Pass {
         checked.result.set_verdict(Verdict::Inconclusive);
     }

@@ -93,8 +93,7 @@ impl FinishedRun {
         flags: &str,
     ) -> Result<RunResult, Failure> {
         let path = original.path().join(Explanation::RUN_DIR);
-        tree::copy(self.dir.path(), &path).map_err(|error| Failure::file("write", &path, error))?;
-        let dir = RunDir::open(&path)?;
+        let dir = RunDir::import(self.dir.path(), &path, &self.plan)?;
         if let Some(project) = project {
             save::save_portable_plan(&dir, project, &self.plan)?;
             if self.result.violations().any(|it| it.plan_line.is_some()) {

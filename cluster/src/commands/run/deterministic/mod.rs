@@ -36,7 +36,8 @@ use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
 use crate::program::process::trial::is_trial;
 use crate::program::progress::{RunProgress, Update};
-use crate::program::state::{Execution, RunDir, RunLocation, code};
+use crate::program::redact;
+use crate::program::state::{Execution, RunDir, RunLocation, code, tree};
 pub use inside::serve_simulation;
 use surroundings::Surroundings;
 
@@ -181,9 +182,9 @@ impl DeterministicRun<'_> {
             ..Summary::default()
         };
         let mut execution = Execution::new(&dir, seed, job.epoch, summary.unwrap_or_else(killed));
-        if let Some(description) = plan.system.description() {
-            let trace = dir.path().join("calls.txt");
-            secrets::remove(description, &mut execution, &trace)
+        if plan.system.description().is_some() {
+            let trace = dir.locate("calls.txt");
+            secrets::remove(&mut execution, &trace)
                 .map_err(|error| Failure::file("write", &trace, error))?;
         }
         let reached = std::mem::take(&mut execution.summary.coverage);
@@ -249,6 +250,11 @@ impl DeterministicRun<'_> {
 
     fn job(&self, stop_at: Option<Duration>) -> Result<Job, Failure> {
         let surroundings = Surroundings::new(self.plan, self.original);
+        if let Some(mut description) = self.plan.system.description().cloned() {
+            // A replay may take its secrets from the files of another checkout.
+            description.here = surroundings.real(&description.here);
+            redact::register(&description);
+        }
         if self.original.is_some() {
             // A simulation has no network, and unpacking an image would change its execution.
             external::fetch_images(self.plan, |here| surroundings.real(here))?;
@@ -309,7 +315,7 @@ impl DeterministicRun<'_> {
         command
             .arg0("paxosctl")
             .arg(inside::SUPERVISOR)
-            .arg(dir.path())
+            .arg(dir.work_dir())
             .envs(&job.surroundings.inputs.releases)
             .env("PATH", &job.surroundings.inputs.path);
         if job.stop_at.is_some() {
@@ -334,7 +340,17 @@ impl DeterministicRun<'_> {
         })?;
         let mut stopped_at = None;
         loop {
-            match messages.recv_timeout(INTERRUPT_POLL) {
+            let message = messages.recv_timeout(INTERRUPT_POLL);
+            if let Ok(Message::Summary(_)) = message {
+                // The files are exported. The history is masked, except for the values of operations, which stay.
+                for saved in [dir.history(), dir.history_sum()] {
+                    let exported = dir.work_dir().join(saved.file_name().unwrap_or_default());
+                    if !saved.exists() && exported.exists() {
+                        tree::rename(&exported, &saved)?;
+                    }
+                }
+            }
+            match message {
                 Ok(Message::Summary(summary)) if summary.stopped.is_some() && input.is_some() => {
                     receive(Message::Summary(summary));
                     child.stdin = input;

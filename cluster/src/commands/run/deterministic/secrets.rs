@@ -4,8 +4,6 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use paxosctl_engine::system::Description;
-
 use crate::program::redact::{self, LogMasker};
 use crate::program::state::Execution;
 
@@ -14,7 +12,6 @@ pub(super) fn has_password(path: &str) -> bool {
 }
 
 pub(super) fn remove(
-    description: &Description,
     Execution {
         summary,
         masked_files,
@@ -22,7 +19,6 @@ pub(super) fn remove(
     }: &mut Execution,
     trace: &Path,
 ) -> io::Result<()> {
-    redact::register(description);
     if !redact::has_passwords() {
         return Ok(());
     }

@@ -96,6 +96,7 @@ pub(in crate::program::commands) fn run(
         }
         _ => {}
     }
+    dir.publish().inspect(|text| note(&format!("note: {text}")));
     let pids = nested_pids(supervisor.id());
     let name = format!("stopped-{}", supervisor.id());
     // The init process of a PID namespace exits last.
