@@ -4,16 +4,16 @@
 //! decides a verdict is read unmasked: the values of operations, the answers of probes, and the output in which triggers,
 //! events, panics and `may_exit` are matched. The set of passwords belongs to the process: output is captured on threads that know nothing of the plan.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::{Mutex, Once, PoisonError, RwLock, RwLockReadGuard};
 
-use paxosctl_engine::passwords::{Matches, Passwords, literal_passwords, overwrite};
+use paxosctl_engine::passwords::{Matches, Passwords, literal_passwords, overwrite, references};
 use paxosctl_engine::plan::{Plan, resolve_secret};
-use paxosctl_engine::system::Description;
+use paxosctl_engine::system::{Description, UNMASKED};
 
 use crate::program::output::note;
 use crate::program::sync_util::lock;
@@ -51,12 +51,23 @@ pub fn secret(reference: &str, description: &Description) -> Option<String> {
     Some(value)
 }
 
-/// Whether the servers of a plan get a secret, and so must work outside the saved directory.
+/// Whether the servers of a plan get a secret or a Compose variable, and so must work outside the saved directory.
 pub fn needs_private_dir(plan: &Plan) -> bool {
     plan.system.description().is_some_and(|description| {
         register(description);
-        !secrets().is_empty()
+        !secrets().is_empty() || json(description).contains(&format!("{{secret:{UNMASKED}"))
     })
+}
+
+/// The references of a description that cannot be resolved.
+pub fn missing_references(description: &Description) -> BTreeSet<String> {
+    let json = json(description);
+    let missing = references(&json).filter(|reference| secret(reference, description).is_none());
+    missing.map(str::to_owned).collect()
+}
+
+fn json(description: &Description) -> String {
+    serde_json::to_string(description).unwrap_or_default()
 }
 
 /// See [`Passwords::occurs_in`].

@@ -19,7 +19,7 @@ services:
   kv:
     image: ./kv.tar
     command: [sh, /start.sh, "${LOGIN}", "${DOTENV_PASSWORD}"]
-    environment: [API_KEY]
+    environment: [API_KEY, "ALERT=to ${WEBHOOK}", "LEVEL=${VERBOSITY:-none}"]
     env_file: kv.env
     volumes: ["./start.sh:/start.sh:ro"]
     secrets: [license, token, {source: key, target: /key}]
@@ -92,6 +92,8 @@ fn run(user: &ImageUser, line: &str, code: i32) -> String {
             .map(|name| (name, format!("{MARK}@{name}."))),
     );
     command.envs([
+        ("WEBHOOK", "https://hooks.invalid/T0"),
+        ("VERBOSITY", "received"),
         ("GITHUB_ACTIONS", "true"),
         ("GITHUB_STEP_SUMMARY", "out/job.md"),
     ]);
@@ -130,6 +132,9 @@ fn no_command_prints_or_saves_a_secret() {
     );
     assert!(!printed.contains("literal password"), "{printed}");
     run(user, "unset LOGIN API_KEY; paxosctl check out/run", 1);
+    run(user, "grep hooks.invalid out/run/plan.*", 1);
+    let printed = run(user, "unset WEBHOOK VERBOSITY; paxosctl shrink out/run", 3);
+    assert!(printed.contains("not set: VERBOSITY, WEBHOOK"), "{printed}");
     let printed = run(user, "unset API_KEY; paxosctl shrink out/run", 3);
     assert!(printed.contains("API_KEY is not set"), "{printed}");
     run(user, "paxosctl shrink out/run --runs 1 --tries 1", 0);

@@ -9,7 +9,9 @@ mod generator;
 
 use std::collections::BTreeMap;
 
-use paxosctl_engine::plan::parse_description;
+use paxosctl_engine::passwords::references;
+use paxosctl_engine::plan::{parse_description, resolve_secret};
+use paxosctl_engine::system::{UNMASKED, escape_braces};
 use serde_json::{Value, json};
 
 use crate::harness::{Need, require};
@@ -27,6 +29,20 @@ fn import(workdir: &Workdir, files: &[&str]) -> Result<BTreeMap<String, Value>, 
     let mut settings = BTreeMap::new();
     for (name, node) in description.only.into_iter().chain(sidecars) {
         flatten(name, json!(node), &mut settings);
+    }
+    // Compose prints the values of variables, where a description has references.
+    for setting in settings.values_mut() {
+        let saved = setting.to_string();
+        let mut json = saved.clone();
+        for reference in references(&saved) {
+            let value = resolve_secret(reference, &description.here).unwrap_or_default();
+            let quoted = json!(escape_braces(&value)).to_string();
+            json = json.replace(
+                &format!("{{secret:{UNMASKED}{reference}}}"),
+                &quoted[1..quoted.len() - 1],
+            );
+        }
+        *setting = serde_json::from_str(&json).expect("JSON");
     }
     Ok(settings)
 }

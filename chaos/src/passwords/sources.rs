@@ -9,7 +9,7 @@ use serde_json::{Map, Value as Json};
 
 use super::escapes;
 use crate::stored::description::is_setting;
-use crate::system::{Description, MountSource, unescape_braces};
+use crate::system::{Description, MountSource, UNMASKED, unescape_braces};
 
 /// The directory in which Compose mounts secrets by default.
 pub(crate) const SECRETS_DIR: &str = "/run/secrets/";
@@ -44,10 +44,20 @@ pub fn literal_passwords(system: &Description) -> BTreeSet<String> {
     Sources::of(system).literals
 }
 
-/// The arguments of the `{secret:…}` in a template.
+/// The arguments of the `{secret:…}` in a template, without [`UNMASKED`].
 pub fn references(template: &str) -> impl Iterator<Item = &str> {
     let rests = template.split("{secret:").skip(1);
-    rests.filter_map(|rest| Some(rest.split_once('}')?.0))
+    rests.filter_map(|rest| Some(rest.split_once('}')?.0.trim_start_matches(UNMASKED)))
+}
+
+/// Puts a shell variable, which is never taken for a password, in place of each [`UNMASKED`] reference.
+fn without_unmasked(template: &str) -> String {
+    let start = format!("{{secret:{UNMASKED}");
+    let mut pieces = template.split(&start);
+    let first = pieces.next().unwrap_or_default().to_owned();
+    pieces.fold(first, |text, piece| {
+        text + "$_" + piece.split_once('}').map_or(piece, |(_, rest)| rest)
+    })
 }
 
 impl Sources {
@@ -61,6 +71,7 @@ impl Sources {
     fn visit(&mut self, json: &Json) {
         match json {
             Json::String(text) => {
+                let text = &without_unmasked(text);
                 self.references.extend(references(text).map(str::to_owned));
                 passwords_in(text).iter().for_each(|it| self.add(it));
                 for (at, option) in AMBIGUOUS_OPTIONS

@@ -8,6 +8,8 @@ use crate::workload::Model;
 const BRACE: &str = "brace";
 /// The placeholder for the address at which other nodes find a node.
 const NAME_OR_IP: &str = "name_or_ip";
+/// The prefix of a reference whose value is not saved, but is no password either: `{secret:unmasked:LOG_LEVEL}`.
+pub const UNMASKED: &str = "unmasked:";
 
 /// Escapes braces so that expansion leaves the text unchanged, as for `${i}` in an imported script.
 pub fn escape_braces(text: &str) -> String {
@@ -228,16 +230,26 @@ impl Placeholders<'_> {
                         return Ok(BuiltIn::bundled_file(argument)
                             .map(|file| format!("{}/{}", BuiltIn::BUNDLED_DIR, file.name)));
                     }
-                    "secret" => (self.secret)(argument).ok_or_else(|| {
-                        let problem = match argument.split_once('@') {
-                            None => format!("the variable {argument} is not set"),
-                            Some(("", file)) => format!("the secret file {file} cannot be read"),
-                            Some((name, file)) => format!(
-                                "the variable {name} is not set in {file} or in the environment"
-                            ),
-                        };
-                        format!("{problem}; the system description needs it")
-                    })?,
+                    "secret" => {
+                        (self.secret)(argument.trim_start_matches(UNMASKED)).ok_or_else(|| {
+                            let problem = match argument
+                                .trim_start_matches(UNMASKED)
+                                .split_once('@')
+                            {
+                                None => format!(
+                                    "the variable {} is not set",
+                                    argument.trim_start_matches(UNMASKED)
+                                ),
+                                Some(("", file)) => {
+                                    format!("the secret file {file} cannot be read")
+                                }
+                                Some((name, file)) => format!(
+                                    "the variable {name} is not set in {file} or in the environment"
+                                ),
+                            };
+                            format!("{problem}; the system description needs it")
+                        })?
+                    }
                     _ => {
                         let group = if kind == "shard" {
                             own_group

@@ -5,8 +5,12 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::plan::{ComposeProject, emit, parse, parse_description};
-use crate::system::{Description, Host, MountSource, Placeholders, RestartPolicy, ServerSpec};
+use crate::passwords::references;
+use crate::plan::{ComposeProject, emit, parse, parse_description, resolve_secret};
+use crate::system::{
+    Description, Host, MountSource, Placeholders, RestartPolicy, ServerSpec, UNMASKED,
+    escape_braces,
+};
 
 /// A directory with these files.
 pub(super) fn project(files: &[(&str, &str)]) -> TempDir {
@@ -24,7 +28,29 @@ pub(super) fn import(dir: &TempDir, keys: &str) -> Result<(Description, String),
     let text = format!("version: 1\nclients: {{speaks: redis}}\n{keys}");
     let path = dir.path().join("kv.yaml");
     let description = parse_description(&path, &text).map_err(|errors| errors.to_string())?;
-    Ok((description, ComposeProject::notes(&path, &text).join("\n")))
+    Ok((
+        with_values(description),
+        ComposeProject::notes(&path, &text).join("\n"),
+    ))
+}
+
+/// A description with the values of its Compose variables in place of their references.
+pub(super) fn with_values(description: Description) -> Description {
+    let saved = serde_json::to_string(&description).expect("JSON");
+    let mut json = saved.clone();
+    for reference in references(&saved) {
+        let value = resolve_secret(reference, &description.here).unwrap_or_default();
+        let quoted = serde_json::to_string(&escape_braces(&value)).expect("JSON");
+        json = json.replace(
+            &format!("{{secret:{UNMASKED}{reference}}}"),
+            &quoted[1..quoted.len() - 1],
+        );
+    }
+    if json == saved {
+        description
+    } else {
+        serde_json::from_str(&json).expect("a description")
+    }
 }
 
 /// Imports one file whose only server is the service `kv`.

@@ -196,7 +196,7 @@ impl ComposeProject {
             ));
         }
         let name = name.map_or_else(|| file.system_name(), str::to_owned);
-        let secrets = Secrets::find(&file, &nodes, &lowering.errors, import.here);
+        let secrets = Secrets::find(&file, &nodes, &lowering.errors, import.here).only_passwords();
         let description = format!(
             "version: 1\nname: {}\n{}\n{warning}{}",
             quoted(&name),

@@ -1,6 +1,6 @@
-//! Keeps the secrets of a Compose project out of its description, which is saved with every run.
+//! Keeps the secrets and variables of a Compose project out of its description, which is saved with every run.
 //!
-//! After translation, each secret that came from outside the Compose files is replaced by a reference to its source:
+//! After translation, each value that came from outside the Compose files into a variable, a command or a file is replaced by a reference to its source:
 //!
 //! | reference | source |
 //! |---|---|
@@ -9,6 +9,7 @@
 //! | `{secret:NAME@raw:FILE}` | an `env_file` with `format: raw` |
 //! | `{secret:@FILE}` | a whole file, without trailing whitespace |
 //! | `{secret:N:REFERENCE}` | the Nth word of another reference, which was interpolated into a command |
+//! | `{secret:unmasked:REFERENCE}` | another reference, whose value does not look like a password |
 //!
 //! A reference replaces only the exact text that it resolves to, so the services get what they would get without it.
 
@@ -27,7 +28,7 @@ use crate::plan::error::{Diagnostics, FileId};
 use crate::plan::files::{self, absolute};
 use crate::plan::raw::entries;
 use crate::system::{
-    ClientAccess, MountSource, Overrides, ReadinessProbe, escape_braces, unescape_braces,
+    ClientAccess, MountSource, Overrides, ReadinessProbe, UNMASKED, escape_braces, unescape_braces,
 };
 
 /// A larger file is not taken for a secret.
@@ -57,10 +58,17 @@ fn command_words(value: &str) -> Vec<String> {
         .map_or(Vec::new(), |it| it.words)
 }
 
-/// References to the secret words of a variable, if a command would not keep its value as it is.
-fn word_references((reference, value): &(String, String)) -> Vec<(String, String)> {
-    // A list of options is secret only in its passwords.
-    let passwords = passwords_in(value);
+/// References to the words of a variable, if a command would not keep its value as it is. A list of options is secret only
+/// in its passwords.
+fn word_references(
+    (reference, value): &(String, String),
+    only_secret: bool,
+) -> Vec<(String, String)> {
+    let passwords = if only_secret {
+        passwords_in(value)
+    } else {
+        Vec::new()
+    };
     let words = (1..=MAX_WORDS).zip(command_words(value));
     let secret = words.filter(|(_, word)| {
         word != value && (passwords.is_empty() || passwords.iter().any(|it| word.contains(it)))
@@ -122,6 +130,11 @@ struct Secret {
     /// Whether the Compose files contain the value too, as they may with `postgres` or `1`. It is then replaced only
     /// where a password is expected.
     is_ambiguous: bool,
+    /// For a value that does not look like a password: the words after which the project's files interpolate it. An ambiguous
+    /// value is replaced only there.
+    unmasked_after: Option<BTreeSet<String>>,
+    /// Whether the Compose files assign this value to its variable, as in `TZ: UTC`.
+    is_literal: bool,
 }
 
 /// The secrets of a project, the longest first.
@@ -152,7 +165,7 @@ impl<'a> Secrets<'a> {
             } else {
                 env_files.insert(path);
             }
-            words.extend(text.split(|ch: char| !ch.is_ascii_alphanumeric() && ch != '_'));
+            words.extend(text.split(is_separator));
         }
         let inherited = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
         let mut candidates: Vec<_> = words.into_iter().filter_map(inherited).collect();
@@ -186,27 +199,80 @@ impl<'a> Secrets<'a> {
             let mut passwords = used.literals.iter().chain(&used.possible);
             passwords.any(|it| it.contains(value) && !occurrences(it.as_bytes(), value).is_empty())
         };
+        let mut unmasked = candidates.clone();
+        unmasked.extend(candidates.iter().flat_map(|it| word_references(it, false)));
+        // Of two sources of one value, a file is likelier to exist at the next run.
+        unmasked.sort_by_key(|(reference, _)| !reference.contains('@'));
         candidates.retain(|(reference, value)| {
             is_secret_variable(variable_of(reference), value)
                 || is_in_password(value)
                 || !passwords_in(value).is_empty()
         });
-        candidates.extend(Vec::from_iter(candidates.iter().flat_map(word_references)));
+        candidates.extend(Vec::from_iter(
+            candidates.iter().flat_map(|it| word_references(it, true)),
+        ));
         for path in used.references.iter().filter_map(|it| it.strip_prefix('@')) {
             let reference = format!("@{}", relative(Path::new(path), here));
             candidates.extend(resolve_secret(&reference, here).map(|value| (reference, value)));
         }
-        candidates.retain(|(name, value)| !name.contains(['{', '}']) && !value.trim().is_empty());
-        candidates.sort_by_key(|(_, value)| std::cmp::Reverse(value.len()));
-        let all = candidates.into_iter().map(|(reference, value)| Secret {
-            is_ambiguous: (yaml.iter()).any(|it| !occurrences(it.as_bytes(), &value).is_empty()),
-            reference,
-            value,
+        let is_in_yaml = |value: &str| {
+            yaml.iter()
+                .any(|it| !occurrences(it.as_bytes(), value).is_empty())
+        };
+        // A password inside another value keeps its own reference, by which it is masked.
+        unmasked.retain(|(_, value)| {
+            let mut inside = candidates
+                .iter()
+                .filter(|it| !occurrences(value.as_bytes(), &it.1).is_empty());
+            inside.all(|(_, password)| password != value && is_in_yaml(password))
         });
-        Secrets {
-            all: all.collect(),
-            here,
-        }
+        let words_before = |text: &str| {
+            let uses = yaml.iter().flat_map(|file| {
+                let starts = occurrences(file.as_bytes(), text).into_iter();
+                starts.map(|range| last_word(&file[..range.start]).to_owned())
+            });
+            BTreeSet::from_iter(uses)
+        };
+        let uses = BTreeSet::from_iter(read.files().flat_map(|(_, _, file)| {
+            file.match_indices('$').filter_map(|(at, _)| {
+                let name = file[at + 1..]
+                    .trim_start_matches('{')
+                    .split(is_separator)
+                    .next()?;
+                Some((name, last_word(&file[..at])))
+            })
+        }));
+        let all = candidates
+            .iter()
+            .map(|it| (it, true))
+            .chain(unmasked.iter().map(|it| (it, false)));
+        let all =
+            all.filter(|((name, value), _)| !name.contains(['{', '}']) && !value.trim().is_empty());
+        let mut all = Vec::from_iter(all.map(|((reference, value), is_password)| {
+            let name = variable_of(reference)
+                .rsplit(':')
+                .next()
+                .unwrap_or_default();
+            let after = uses
+                .iter()
+                .filter(|(used, _)| *used == name)
+                .map(|(_, word)| (*word).to_owned());
+            Secret {
+                reference: reference.clone(),
+                value: value.clone(),
+                is_ambiguous: is_in_yaml(value),
+                unmasked_after: (!is_password).then(|| after.collect()),
+                is_literal: !is_password && words_before(value).contains(name),
+            }
+        }));
+        all.sort_by_key(|secret| std::cmp::Reverse(secret.value.len()));
+        Secrets { all, here }
+    }
+
+    /// Leaves out the values that do not look like passwords.
+    pub fn only_passwords(mut self) -> Self {
+        self.all.retain(|secret| secret.unmasked_after.is_none());
+        self
     }
 
     pub fn conceal_nodes(&self, nodes: &mut ComposeNodes) {
@@ -218,7 +284,7 @@ impl<'a> Secrets<'a> {
 
     pub fn conceal_login(&self, mut login: ClientAccess) -> ClientAccess {
         if let Some(password) = &mut login.password {
-            let template = self.template(password, true);
+            let template = self.template("", password, true);
             if template != escape_braces(password) {
                 *password = template;
             }
@@ -240,10 +306,11 @@ impl<'a> Secrets<'a> {
             self.conceal_variables(&mut hook.env);
         }
         for command in commands {
-            let mut follows_option = false;
+            let mut previous = String::new();
             for word in &mut command.0 {
-                *word = self.template(&unescape_braces(word), follows_option);
-                follows_option = is_option(word);
+                let text = unescape_braces(word);
+                *word = self.template(&previous, &text, is_option(&previous));
+                previous = text;
             }
         }
         node.env
@@ -257,7 +324,7 @@ impl<'a> Secrets<'a> {
                 _ => None,
             };
             if let Some(content) = content {
-                let template = self.template(&content, true);
+                let template = self.template("content", &content, true);
                 if template != escape_braces(&content) {
                     mount.from = MountSource::Template(template);
                 }
@@ -276,22 +343,32 @@ impl<'a> Secrets<'a> {
         for (name, value) in env {
             let text = unescape_braces(value);
             // Of several variables with one value, the namesake is the likely source.
-            let is_source = |it: &&Secret| it.value == text && variable_of(&it.reference) == name;
+            let is_source = |it: &&Secret| {
+                !it.is_literal && it.value == text && variable_of(&it.reference) == name
+            };
             *value = match self.all.iter().find(is_source) {
                 Some(secret) => secret.placeholder(),
-                None => self.template(&text, is_secret_variable(name, &text)),
+                None => self.template(name, &text, is_secret_variable(name, &text)),
             };
         }
     }
 
-    /// A template that expands to `text`. `is_password` says that the whole text is expected to be a secret.
-    fn template(&self, text: &str, is_password: bool) -> String {
+    /// A template that expands to `text`, which follows `label` in a Compose file. `is_password` says that the whole text is
+    /// expected to be a secret.
+    fn template(&self, label: &str, text: &str, is_password: bool) -> String {
         let mut found = BTreeMap::new();
         for secret in self.all.iter().filter(|it| text.contains(&it.value)) {
             for range in occurrences(text.as_bytes(), &secret.value) {
                 let (before, after) = (&text[..range.start], &text[range.end..]);
                 let is_whole = is_password && before.is_empty() && after.trim().is_empty();
-                if !secret.is_ambiguous || is_whole || expects_password(before, after) {
+                let is_source = match &secret.unmasked_after {
+                    None => !secret.is_ambiguous || is_whole || expects_password(before, after),
+                    Some(words) if secret.is_ambiguous => {
+                        words.contains(last_word(&format!("{label} {before}")))
+                    }
+                    Some(words) => !words.is_empty(),
+                };
+                if is_source {
                     found.entry(range.start).or_insert(secret);
                 }
             }
@@ -309,8 +386,19 @@ impl<'a> Secrets<'a> {
 
 impl Secret {
     fn placeholder(&self) -> String {
-        format!("{{secret:{}}}", self.reference)
+        let prefix = self.unmasked_after.as_ref().map_or("", |_| UNMASKED);
+        format!("{{secret:{prefix}{}}}", self.reference)
     }
+}
+
+fn is_separator(ch: char) -> bool {
+    !ch.is_ascii_alphanumeric() && ch != '_'
+}
+
+fn last_word(text: &str) -> &str {
+    text.rsplit(is_separator)
+        .find(|word| !word.is_empty())
+        .unwrap_or_default()
 }
 
 fn variable_of(reference: &str) -> &str {
@@ -374,6 +462,52 @@ secrets: {license: {environment: LICENSE}, key: {file: key.txt}}
     }
 
     #[test]
+    fn origin_decides_what_becomes_a_reference() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let here = dir.path();
+        let compose = "
+services:
+  db:
+    image: redis:${TAG}
+    command: db --threads ${COUNT} --retries 3 --hook=${HOOK} ${OPTIONS}
+    env_file: db.env
+    environment: {INHERITED: , RENAMED: 'x-${LICENSE}', ZONE: UTC, MODE: '${UNSET:-info}', LOG: '${LEVEL}', URL: 'db://a:literal@${HOST}/'}
+    configs: [c]
+configs: {c: {content: 'license ${LICENSE}'}}";
+        let variables = "TAG=7\nCOUNT=3\nHOOK=https://h/hidden1\nOPTIONS='-a hidden2'\nINHERITED=hidden3\nLICENSE=hidden4\n\
+                         ZONE=UTC\nLEVEL=info\nHOST=hidden5\nINNER=hidden7";
+        let description = "version: 1\ncompose: compose.yml\nservers: [db]\nclients: {speaks: redis}\nworkloads: [set]";
+        for (name, text) in [
+            ("compose.yml", compose),
+            ("db.yaml", description),
+            (".env", variables),
+            ("db.env", "FROM_FILE=hidden6\nDERIVED=x-${INNER}"),
+        ] {
+            std::fs::write(here.join(name), text).expect("written");
+        }
+        let system = load_description(&here.join("db.yaml")).expect("it is valid");
+        let saved = serde_json::to_string(&system).expect("JSON");
+        assert!(
+            !saved.contains("hidden") && saved.contains("redis:7"),
+            "{saved}"
+        );
+        let spec = system.server_spec("s1");
+        let short = |text: &str| text.replace("secret:unmasked:", "").replace("@.env", "");
+        assert_eq!(
+            short(&spec.start[0].command.0.join(" ")),
+            "db --threads {COUNT} --retries 3 --hook={HOOK} {1:OPTIONS} {2:OPTIONS}"
+        );
+        let values = ["RENAMED", "ZONE", "MODE", "LOG"].map(|name| short(&spec.env[name]));
+        assert_eq!(values, ["x-{LICENSE}", "UTC", "info", "{LEVEL}"]);
+        let mut passwords = crate::passwords::Passwords::new();
+        passwords.add(&system, &|it| resolve_secret(it, here));
+        assert_eq!(
+            passwords.mask("3 info hidden4 literal"),
+            "3 info hidden4 *******"
+        );
+    }
+
+    #[test]
     fn secrets_become_references_to_their_sources() {
         let dir = tempfile::tempdir().expect("a directory");
         let here = dir.path();
@@ -406,7 +540,7 @@ secrets: {license: {environment: LICENSE}, key: {file: key.txt}}
         );
         assert_eq!(
             [&spec.env["POSTGRES_USER"], &spec.env["LEVEL"]],
-            ["postgres", "debug"]
+            ["postgres", "{secret:unmasked:LEVEL@.env}"]
         );
         let references = Sources::of(&system).references;
         let values = references.iter().filter_map(|it| resolve_secret(it, here));

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
+use super::project_tests::with_values;
 use crate::plan::{Plan, PlanErrors, describe_compose, emit, parse, parse_description};
 use crate::system::{
     Command, Description, MountMode, MountSource, ReadinessProbe, SidecarLifetime, StartCondition,
@@ -85,7 +86,10 @@ fn command(args: &[&str]) -> Command {
 #[test]
 fn services_become_servers_with_all_their_settings() {
     let dir = project(THREE);
-    let system = unwrap_valid(parse_compose(&dir, "servers: [kv1, kv2, kv3]"));
+    let system = with_values(unwrap_valid(parse_compose(
+        &dir,
+        "servers: [kv1, kv2, kv3]",
+    )));
     assert_eq!(
         (system.fixed_server_count(), system.crash.servers),
         (Some(3), 3)

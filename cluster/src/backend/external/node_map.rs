@@ -358,8 +358,14 @@ impl NodeMap {
     /// # Errors
     /// A variable that it needs is not set.
     pub fn fill(&self, text: &str, node: &str, share: ProcessShare) -> Result<String, ExpandError> {
-        self.fill_with(text, node, share, &|it| {
+        let filled = self.fill_with(text, node, share, &|it| {
             redact::secret(it, &self.description)
+        });
+        filled.map_err(|error| {
+            match Vec::from_iter(redact::missing_references(&self.description)) {
+                missing if missing.len() > 1 => format!("{error}; not set: {}", missing.join(", ")),
+                _ => error,
+            }
         })
     }
 
