@@ -100,7 +100,7 @@ pub fn export(
 /// Names the confidential values that a plan with this description inlined may contain.
 fn secrets(system: &Description) -> Option<&'static str> {
     if system.server_specs().any(|it| it.options.service.is_some()) {
-        return Some("the Compose services' environment and secrets");
+        return Some("the Compose services' literal variables and secrets");
     }
     let mut passwords = Passwords::new();
     // A `{secret:NAME}` is exported unresolved.
