@@ -159,8 +159,7 @@ fn shared_types_are_not_imported_through_the_chat() {
 /// `state` deletes only what it recognizes as paxosctl's.
 #[apply(fast!)]
 fn commands_delete_no_directory_themselves() {
-    let mut commands = without_tests("cluster/src/commands");
-    commands.retain(|(path, _)| !path.starts_with("cluster/src/commands/up"));
+    let commands = without_tests("cluster/src/commands");
     assert_none(
         &offences(
             &commands,

@@ -4,7 +4,6 @@ pub(super) mod chat;
 pub(super) mod external;
 pub(super) mod source;
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::name::runs_dir_name;
@@ -18,7 +17,7 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::note;
 use crate::program::process::Identity;
-use crate::program::state::{AnyCluster, Clusters, SECRET_FILE};
+use crate::program::state::{AnyCluster, Clusters};
 use crate::program::supervisor::run_detached;
 
 /// Validated arguments of `up`.
@@ -204,22 +203,6 @@ pub(super) fn refuse_if_up(clusters: &Clusters, name: &str) -> Result<(), Failur
         "the cluster `{name}` is already running; {usage}, `paxosctl down {name}` stops it, `--name` starts \
          another one"
     )))
-}
-
-/// Removes all files of a cluster except its lock.
-fn clear_cluster_dir(dir: &Path) -> Result<(), Failure> {
-    let entries = fs::read_dir(dir).map_err(|error| Failure::file("read", dir, error))?;
-    for entry in entries.flatten() {
-        let path = entry.path();
-        if path.is_dir() {
-            paxosctl_hosts::remove_all(&path)
-                .map_err(|error| Failure::file("remove", &path, error))?;
-        } else if path.extension().is_some_and(|kind| kind == "json") || path.ends_with(SECRET_FILE)
-        {
-            fs::remove_file(&path).map_err(|error| Failure::file("remove", &path, error))?;
-        }
-    }
-    Ok(())
 }
 
 /// Reports that a cluster is ready, with useful commands. `commands` receives the cluster's name in option form and in

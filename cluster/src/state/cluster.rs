@@ -337,6 +337,27 @@ impl Clusters {
         (files.iter()).try_for_each(|file| remove(&self.cluster_dir(name).join(file)))
     }
 
+    /// Deletes the data of a cluster that is down, for `up --fresh`. The caller holds its lock, which stays.
+    ///
+    /// # Errors
+    /// A file cannot be removed.
+    pub fn delete_data(&self, name: &str) -> Result<(), Failure> {
+        let dir = &self.cluster_dir(name);
+        let entries = fs::read_dir(dir).map_err(|error| Failure::file("read", dir, error))?;
+        for entry in entries.flatten() {
+            let path = entry.path();
+            if path.is_dir() {
+                paxosctl_hosts::remove_all(&path)
+                    .map_err(|error| Failure::file("remove", &path, error))?;
+            } else if path.extension().is_some_and(|kind| kind == "json")
+                || path.ends_with(SECRET_FILE)
+            {
+                fs::remove_file(&path).map_err(|error| Failure::file("remove", &path, error))?;
+            }
+        }
+        Ok(())
+    }
+
     /// The processes of a chat of control version 1 that wait to heal a timed fault.
     ///
     /// # Errors

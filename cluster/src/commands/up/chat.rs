@@ -11,7 +11,7 @@ use paxosctl_node::io::RealDisk;
 use paxosctl_node::wal::{self, Disk};
 
 use super::super::event_format::{count, describe};
-use super::{UpRequest, clear_cluster_dir, refuse_if_up, report_ready};
+use super::{UpRequest, refuse_if_up, report_ready};
 use crate::program::backend::chat::{ChatBackend, ClusterSpec};
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
@@ -40,7 +40,7 @@ pub(super) fn start(request: &UpRequest, interrupt: &Interrupt) -> Result<Superv
     refuse_if_up(clusters, name)?;
     let dir = clusters.cluster_dir(name);
     if request.fresh {
-        clear_cluster_dir(&dir)?;
+        clusters.delete_data(name)?;
     }
     let formation = formation(request)?;
     if request.restored {

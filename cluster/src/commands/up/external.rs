@@ -8,7 +8,7 @@ use paxosctl_engine::under_test::{Observation, Readiness};
 use paxosctl_text::sanitize;
 
 use super::super::event_format::count;
-use super::{UpRequest, clear_cluster_dir, refuse_if_up, report_ready};
+use super::{UpRequest, refuse_if_up, report_ready};
 use crate::program::backend::external::{
     ExternalBackend, InitialData, StartError, missing_programs, restore_data,
 };
@@ -156,7 +156,7 @@ fn disks(request: &UpRequest, description: &Description) -> Result<InitialData, 
         }
     }
     let start_anew = || {
-        clear_cluster_dir(&dir)?;
+        clusters.delete_data(name)?;
         let Some(from) = &request.on else {
             return Ok(InitialData::Empty);
         };
