@@ -329,11 +329,27 @@ fn heal_of_a_server_spares_its_held_process_and_reports_a_failed_start() {
     assert_eq!(fault_ids(&workdir), json!(["h1"]));
     run(&workdir, "heal --id h1", 0);
     assert_eq!(state(&workdir, "s1"), "up");
-    let exported = workdir.run(&["plan", "export"]);
-    assert!(
-        !exported.expect_code(0).stdout.contains("never healed"),
-        "{exported:?}"
+    let export = || {
+        workdir
+            .run(&["plan", "export"])
+            .expect_code(0)
+            .stdout
+            .clone()
+    };
+    assert!(!export().contains("never healed"), "{}", export());
+    run(&workdir, "kill s1", 0);
+    run(&workdir, "restart s1/store", 0);
+    let exported = export();
+    let unhealed = Vec::from_iter(
+        exported
+            .lines()
+            .filter(|line| line.contains("never healed")),
     );
+    assert!(
+        matches!(unhealed[..], [line] if line.contains("s1/proxy")),
+        "{exported}"
+    );
+    run(&workdir, "heal", 0);
 
     workdir.write_file("broken", "");
     let failed = run(&workdir, "kill s1 --for 1ms", 3);

@@ -311,9 +311,13 @@ fn affected_targets(injection: &Injection, impact: &dyn FaultImpact) -> Vec<Stri
 }
 
 fn no_effect(line: &ActionLine, state: &str) -> Option<String> {
-    for change in &line.changes {
+    for (index, change) in line.changes.iter().enumerate() {
         if let NodeChange::Nothing { node, reason } = change {
-            return Some(format!("nothing changed at {node}: {}", sanitize(reason)));
+            let reason = sanitize(reason);
+            if line.action.changes_members() && index > 0 {
+                return Some(format!("the change of {node} failed midway: {reason}"));
+            }
+            return Some(format!("nothing changed at {node}: {reason}"));
         }
     }
     if line.changes.is_empty() {

@@ -3,7 +3,9 @@
 use paxosctl_engine::fault::drop::DROP;
 use paxosctl_engine::fault::{FaultEffect, HealPolicy, MembersChange, SelectorKind};
 use paxosctl_engine::name;
+use paxosctl_engine::system::System;
 use paxosctl_engine::under_test::NodeChange;
+use paxosctl_tables::ServerId;
 
 use super::names::ServerRenames;
 use crate::program::progress::merge_directions;
@@ -28,6 +30,7 @@ pub(super) struct ExportedFault {
 /// The faults that had an effect, in time order. Nodes of one fault that were healed at different times become separate
 /// faults. `names` is updated from the initial to the final server names.
 pub(super) fn from_records(
+    system: &System,
     records: &[FaultRecord],
     names: &mut ServerRenames,
 ) -> Vec<ExportedFault> {
@@ -81,14 +84,23 @@ pub(super) fn from_records(
                 .filter(|node| changes.iter().any(|change| is_hit(change, node)))
                 .collect();
             let mut groups: Vec<(Option<u64>, Vec<String>)> = Vec::new();
-            for node in hit {
-                let ends = later
-                    .iter()
-                    .find(|record| is_end(record, node))
-                    .map(FaultRecord::at_us);
+            let end_of = |node: String| {
+                let end = later.iter().find(|record| is_end(record, &node));
+                (node, end.map(FaultRecord::at_us))
+            };
+            let parts = hit.into_iter().flat_map(|node| {
+                let ends = Vec::from_iter(processes(system, node).into_iter().map(end_of));
+                let is_staggered = ends.iter().any(|(_, end)| *end != ends[0].1);
+                if is_staggered && effect.terminates_processes() {
+                    ends
+                } else {
+                    vec![end_of(node.clone())]
+                }
+            });
+            for (node, ends) in parts {
                 match groups.iter_mut().find(|(other, _)| *other == ends) {
-                    Some((_, nodes)) => nodes.push(names.node(node)),
-                    None => groups.push((ends, vec![names.node(node)])),
+                    Some((_, nodes)) => nodes.push(names.node(&node)),
+                    None => groups.push((ends, vec![names.node(&node)])),
                 }
             }
             let items = groups.into_iter().map(|(ends, nodes)| {
@@ -146,6 +158,18 @@ pub(super) fn from_records(
         }
     }
     faults
+}
+
+/// The names of a server's processes, such as `s1/redis`.
+fn processes(system: &System, node: &str) -> Vec<String> {
+    let (Some(description), Ok(ServerId(_))) = (system.description(), node.parse()) else {
+        return Vec::new();
+    };
+    let processes = description.server_spec(node).start.into_iter();
+    let named = processes.filter(|process| !process.name.is_empty());
+    named
+        .map(|process| format!("{node}/{}", process.name))
+        .collect()
 }
 
 /// The plan entry of a link fault. A mode names the servers that it affected. A partition keeps its selector if that

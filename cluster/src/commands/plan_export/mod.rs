@@ -36,7 +36,7 @@ pub fn export(
     // A step is logged when it ends, and steps overlap.
     records.order_by(FaultRecord::at_us);
     let mut names = ServerRenames::initial(&header);
-    let faults = faults::from_records(&records, &mut names);
+    let faults = faults::from_records(header.system(), &records, &mut names);
     if faults.is_empty() {
         return Err(Failure::Usage(format!(
             "no faults were injected manually into the cluster `{name}`; commands such as `paxosctl \

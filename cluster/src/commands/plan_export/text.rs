@@ -349,7 +349,8 @@ mod tests {
 
     fn exported(records: &[FaultRecord], messages: &[ChatMessage]) -> (Vec<String>, Plan) {
         let mut names = ServerRenames::initial(&beginning());
-        let faults = faults::from_records(records, &mut names);
+        let faults =
+            faults::from_records(&paxosctl_engine::system::System::Chat, records, &mut names);
         let text = plan(&beginning(), records, &faults, &names, messages)
             .unwrap_or_else(|errors| panic!("{errors}"));
         let parsed = plans::parse(Path::new("exported.yaml"), &text)

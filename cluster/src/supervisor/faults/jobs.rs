@@ -312,11 +312,17 @@ impl FaultOwner {
         let mut starting = system.starting(&started);
         starting.retain(|(server, _)| !view.paused.contains(server));
         // The observation of an exit may be yet to come.
-        let mut exited = self.unexpectedly_down(view).into_iter();
-        let has_exited = exited.any(|node| started.iter().any(|one| covers(one, &node)));
-        let is_pending = !starting.is_empty() || has_exited;
+        let mut exited = self.unexpectedly_down(view);
+        exited.retain(|node| started.iter().any(|one| covers(one, node)));
+        let is_pending = !starting.is_empty() || !exited.is_empty();
         if is_pending && operation.report.error.is_none() && monotonic() < ready_by {
             return false;
+        }
+        if operation.report.error.is_none() {
+            let notes = exited
+                .iter()
+                .map(|node| format!("{node} has exited again, and is not ready"));
+            operation.report.notes.extend(notes);
         }
         for (server, reason) in starting {
             let text = format!("{server} is running but not ready yet: {reason}");

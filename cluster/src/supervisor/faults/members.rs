@@ -35,8 +35,8 @@ impl FaultOwner {
     ) {
         let server = operation.step.targets.concat();
         if !matches!(action, Action::Add { .. }) && !system.view().servers.contains(&server) {
-            let gone = NodeChange::noop(&server, "it was removed meanwhile");
-            return operation.step.changes.push(gone);
+            let text = format!("{server} was removed already");
+            return operation.report.notes.push(text);
         }
         match self.apply(system, action) {
             Ok(changes) => operation.step.changes = changes,

@@ -92,11 +92,10 @@ pub(super) fn change(
     });
     report.error = report.error.or(failure);
     let exit = outcome.add_injection(id, report)?;
-    let servers = session.endpoints()?.places.into_keys().collect();
-    note(&format!(
-        "{server} {done}; the servers are {}",
-        format_servers(&servers)
-    ));
+    if exit == Exit::Success {
+        let servers = format_servers(&session.endpoints()?.places.into_keys().collect());
+        note(&format!("{server} {done}; the servers are {servers}"));
+    }
     Ok(exit)
 }
 
