@@ -49,6 +49,7 @@ pub use operator::{
 };
 pub(crate) use overrides::DROPPED_ARGUMENTS;
 pub use overrides::UnmarkedProgram;
+pub(crate) use placeholders::MASK_ONLY;
 pub(crate) use placeholders::unescape_braces;
 pub use placeholders::{Host, Placeholders, UNMASKED, escape_braces};
 pub use protocols::{COMMON_OPTIONS, PROTOCOLS, ProtocolSpec};

@@ -21,6 +21,8 @@ mod project_tests;
 mod scaffold;
 mod scalars;
 mod secrets;
+#[cfg(test)]
+mod secrets_tests;
 mod selection;
 mod service;
 mod support;

@@ -6,14 +6,17 @@
 //! |---|---|
 //! | `{secret:NAME}` | the environment |
 //! | `{secret:NAME@FILE}` | a file such as `.env` |
+//! | `{secret:NAME@FILE\|DEFAULTS}` | an `env_file` that interpolates variables of the file `DEFAULTS` |
 //! | `{secret:NAME@raw:FILE}` | an `env_file` with `format: raw` |
 //! | `{secret:@FILE}` | a whole file, without trailing whitespace |
 //! | `{secret:N:REFERENCE}` | the Nth word of another reference, which was interpolated into a command |
 //! | `{secret:unmasked:REFERENCE}` | another reference, whose value does not look like a password |
+//! | `{secret:mask:REFERENCE}` | nothing; it names a password inside the value of the preceding reference |
 //!
 //! A reference replaces only the exact text that it resolves to, so the services get what they would get without it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::Path;
 
 use super::ComposeNodes;
@@ -28,7 +31,8 @@ use crate::plan::error::{Diagnostics, FileId};
 use crate::plan::files::{self, absolute};
 use crate::plan::raw::entries;
 use crate::system::{
-    ClientAccess, MountSource, Overrides, ReadinessProbe, UNMASKED, escape_braces, unescape_braces,
+    ClientAccess, MASK_ONLY, MountSource, Overrides, ReadinessProbe, UNMASKED, escape_braces,
+    unescape_braces,
 };
 
 /// A larger file is not taken for a secret.
@@ -36,10 +40,15 @@ const MAX_SECRET_BYTES: u64 = 64 << 10;
 /// Bound on the references to the words of one variable.
 const MAX_WORDS: usize = 256;
 const RAW: &str = "raw:";
+/// The key of an inline file's text.
+const CONTENT: &str = "content";
 
 /// The value of `{secret:REFERENCE}` in a description whose directory is `here`. If a variable's file does not define
 /// it, as on another machine, the environment may.
 pub fn resolve_secret(reference: &str, here: &Path) -> Option<String> {
+    if reference.starts_with(MASK_ONLY) {
+        return Some(String::new());
+    }
     if let Some((number, whole)) = reference.split_once(':')
         && let Ok(number) = number.parse::<usize>()
     {
@@ -83,8 +92,7 @@ fn resolve_whole(reference: &str, here: &Path) -> Option<String> {
         None => std::env::var(reference).ok(),
         Some(("", file)) => Some(read_secret(&here.join(file))?.trim_end().to_owned()),
         Some((name, file)) => {
-            let path = here.join(file.strip_prefix(RAW).unwrap_or(file));
-            let value = read_variables(&path, file.starts_with(RAW)).remove(name);
+            let value = read_variables(file, here).remove(name);
             value.or_else(|| std::env::var(name).ok())
         }
     }
@@ -99,12 +107,23 @@ fn read_secret(path: &Path) -> Option<String> {
     String::from_utf8(read_regular(path, MAX_SECRET_BYTES)?).ok()
 }
 
-fn read_variables(path: &Path, is_raw: bool) -> BTreeMap<String, String> {
-    let bytes = read_regular(path, files::MAX_FILE_BYTES).unwrap_or_default();
+/// The variables of `source`, which is the part of a reference after `@`.
+fn read_variables(source: &str, here: &Path) -> BTreeMap<String, String> {
+    let (file, defaults) = match source.split_once('|') {
+        Some((file, defaults)) if !here.join(source).exists() => {
+            (file, read_variables(defaults, here))
+        }
+        _ => (source, BTreeMap::new()),
+    };
+    let path = here.join(file.strip_prefix(RAW).unwrap_or(file));
+    let bytes = read_regular(&path, files::MAX_FILE_BYTES).unwrap_or_default();
     let text = paxosctl_text::decode(bytes).unwrap_or_default();
-    if !is_raw {
+    if !file.starts_with(RAW) {
         let (mut all, budget) = (BTreeMap::new(), Budget::default());
-        let inherited = |name: &str| Some(budget.copy(&std::env::var(name).ok()?));
+        let inherited = |name: &str| {
+            let value = std::env::var(name).ok();
+            Some(budget.copy(value.as_ref().or(defaults.get(name))?))
+        };
         let parsed = parse_env_file(&text, &inherited, &mut all, &budget);
         return parsed.map(|_| all).unwrap_or_default();
     }
@@ -124,6 +143,70 @@ fn relative(path: &Path, here: &Path) -> String {
         .to_string()
 }
 
+/// The references to the variables of `env_files`, with their values.
+fn file_variables(
+    env_files: &[String],
+    project: &ComposeFile,
+    has_raw: bool,
+    here: &Path,
+) -> Vec<(String, String)> {
+    let plain = Vec::from_iter(env_files.iter().map(|it| (it, read_variables(it, here))));
+    let is_default = |name| {
+        project
+            .scopes
+            .values()
+            .any(|it| it.defaults.contains_key(name))
+    };
+    let defaults = plain
+        .iter()
+        .filter(|(_, all)| !all.is_empty() && all.keys().all(is_default));
+    let defaults = Vec::from_iter(defaults.map(|(file, _)| *file));
+    let mut found = Vec::new();
+    for (file, own) in &plain {
+        found.extend(
+            own.iter()
+                .map(|(name, value)| (format!("{name}@{file}"), value.clone())),
+        );
+        let others = defaults
+            .iter()
+            .filter(|it| *it != file)
+            .map(|it| format!("{file}|{it}"));
+        for source in others.chain(has_raw.then(|| format!("{RAW}{file}"))) {
+            let differing = read_variables(&source, here)
+                .into_iter()
+                .filter(|(name, value)| own.get(name) != Some(value));
+            found.extend(differing.map(|(name, value)| (format!("{name}@{source}"), value)));
+        }
+    }
+    found
+}
+
+/// A place at which a project's file takes a variable.
+struct Use<'a> {
+    name: &'a str,
+    /// The word before it.
+    after: &'a str,
+    /// The letters and digits that touch it, as in `-p${A}` and `${A}mb`.
+    affixes: (&'a str, &'a str),
+}
+
+fn interpolations(file: &str) -> impl Iterator<Item = Use<'_>> {
+    let is_other = |ch: char| !ch.is_ascii_alphanumeric();
+    file.match_indices('$').filter_map(move |(at, _)| {
+        let (before, rest) = (&file[..at], &file[at + 1..]);
+        let braced = rest.strip_prefix('{');
+        let end = braced
+            .and_then(|it| it.split_once(['}', '\n']))
+            .unwrap_or_default()
+            .1;
+        Some(Use {
+            name: braced.unwrap_or(rest).split(is_separator).next()?,
+            after: last_word(before),
+            affixes: (before.rsplit(is_other).next()?, end.split(is_other).next()?),
+        })
+    })
+}
+
 struct Secret {
     reference: String,
     value: String,
@@ -135,6 +218,10 @@ struct Secret {
     unmasked_after: Option<BTreeSet<String>>,
     /// Whether the Compose files assign this value to its variable, as in `TZ: UTC`.
     is_literal: bool,
+    /// See [`Use::affixes`].
+    affixes: BTreeSet<(String, String)>,
+    /// The references to the passwords inside a value that is not masked as a whole.
+    passwords: Vec<String>,
 }
 
 /// The secrets of a project, the longest first.
@@ -169,16 +256,9 @@ impl<'a> Secrets<'a> {
         }
         let inherited = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
         let mut candidates: Vec<_> = words.into_iter().filter_map(inherited).collect();
-        for format in ["", RAW] {
-            if format == RAW && !yaml.iter().any(|text| text.contains("raw")) {
-                break;
-            }
-            for path in &env_files {
-                let source = format!("@{format}{}", relative(path, here));
-                let variables = read_variables(path, format == RAW).into_iter();
-                candidates.extend(variables.map(|(name, value)| (name + &source, value)));
-            }
-        }
+        let has_raw = yaml.iter().any(|text| text.contains("raw"));
+        let env_files = Vec::from_iter(env_files.iter().map(|path| relative(path, here)));
+        candidates.extend(file_variables(&env_files, file, has_raw, here));
 
         let mut used = Sources::of(&(&nodes.servers, &nodes.sidecars));
         for (_, declared) in nested(&file.root, &["secrets"])
@@ -219,13 +299,13 @@ impl<'a> Secrets<'a> {
             yaml.iter()
                 .any(|it| !occurrences(it.as_bytes(), value).is_empty())
         };
-        // A password inside another value keeps its own reference, by which it is masked.
-        unmasked.retain(|(_, value)| {
-            let mut inside = candidates
+        unmasked.retain(|(_, value)| candidates.iter().all(|(_, password)| password != value));
+        let passwords_inside = |value: &str| {
+            let inside = candidates
                 .iter()
-                .filter(|it| !occurrences(value.as_bytes(), &it.1).is_empty());
-            inside.all(|(_, password)| password != value && is_in_yaml(password))
-        });
+                .filter(|(_, it)| !occurrences(value.as_bytes(), it).is_empty() && !is_in_yaml(it));
+            Vec::from_iter(inside.map(|(reference, _)| reference.clone()))
+        };
         let words_before = |text: &str| {
             let uses = yaml.iter().flat_map(|file| {
                 let starts = occurrences(file.as_bytes(), text).into_iter();
@@ -233,13 +313,15 @@ impl<'a> Secrets<'a> {
             });
             BTreeSet::from_iter(uses)
         };
-        let uses = BTreeSet::from_iter(read.files().flat_map(|(_, _, file)| {
-            file.match_indices('$').filter_map(|(at, _)| {
-                let name = file[at + 1..]
-                    .trim_start_matches('{')
-                    .split(is_separator)
-                    .next()?;
-                Some((name, last_word(&file[..at])))
+        let mut uses = Vec::from_iter(read.files().flat_map(|(_, _, file)| interpolations(file)));
+        let configs = nested(&file.root, &["configs"])
+            .into_iter()
+            .flat_map(entries);
+        uses.extend(configs.filter_map(|(_, config)| {
+            Some(Use {
+                name: nested(config.value, &["environment"])?.text()?,
+                after: CONTENT,
+                affixes: ("", ""),
             })
         }));
         let all = candidates
@@ -253,16 +335,21 @@ impl<'a> Secrets<'a> {
                 .rsplit(':')
                 .next()
                 .unwrap_or_default();
-            let after = uses
-                .iter()
-                .filter(|(used, _)| *used == name)
-                .map(|(_, word)| (*word).to_owned());
+            let uses = uses.iter().filter(|it| it.name == name);
+            let after = uses.clone().map(|it| it.after.to_owned());
+            let affixes = uses.map(|it| it.affixes).chain([("", "")]);
             Secret {
                 reference: reference.clone(),
                 value: value.clone(),
                 is_ambiguous: is_in_yaml(value),
                 unmasked_after: (!is_password).then(|| after.collect()),
                 is_literal: !is_password && words_before(value).contains(name),
+                affixes: affixes.map(|(a, b)| (a.into(), b.into())).collect(),
+                passwords: if is_password {
+                    Vec::new()
+                } else {
+                    passwords_inside(value)
+                },
             }
         }));
         all.sort_by_key(|secret| std::cmp::Reverse(secret.value.len()));
@@ -324,7 +411,7 @@ impl<'a> Secrets<'a> {
                 _ => None,
             };
             if let Some(content) = content {
-                let template = self.template("content", &content, true);
+                let template = self.template(CONTENT, &content, true);
                 if template != escape_braces(&content) {
                     mount.from = MountSource::Template(template);
                 }
@@ -358,7 +445,7 @@ impl<'a> Secrets<'a> {
     fn template(&self, label: &str, text: &str, is_password: bool) -> String {
         let mut found = BTreeMap::new();
         for secret in self.all.iter().filter(|it| text.contains(&it.value)) {
-            for range in occurrences(text.as_bytes(), &secret.value) {
+            for range in secret.places(text) {
                 let (before, after) = (&text[..range.start], &text[range.end..]);
                 let is_whole = is_password && before.is_empty() && after.trim().is_empty();
                 let is_source = match &secret.unmasked_after {
@@ -387,7 +474,21 @@ impl<'a> Secrets<'a> {
 impl Secret {
     fn placeholder(&self) -> String {
         let prefix = self.unmasked_after.as_ref().map_or("", |_| UNMASKED);
-        format!("{{secret:{prefix}{}}}", self.reference)
+        let masks = self
+            .passwords
+            .iter()
+            .map(|it| format!("{{secret:{MASK_ONLY}{it}}}"));
+        format!("{{secret:{prefix}{}}}", self.reference) + &String::from_iter(masks)
+    }
+
+    /// Where `text` has the value, as a word or between the affixes of one of its uses.
+    fn places(&self, text: &str) -> Vec<Range<usize>> {
+        let places = self.affixes.iter().flat_map(|(prefix, suffix)| {
+            let word = format!("{prefix}{}{suffix}", self.value);
+            let all = occurrences(text.as_bytes(), &word).into_iter();
+            all.map(|it| it.start + prefix.len()..it.end - suffix.len())
+        });
+        places.collect()
     }
 }
 
@@ -410,159 +511,4 @@ fn expects_password(before: &str, after: &str) -> bool {
     let before = before.rsplit('\n').next().unwrap_or_default();
     let after = after.lines().next().unwrap_or_default();
     passwords_in(&format!("{before}\0{after}")).contains(&"\0".to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::plan::{ComposeProject, load_description};
-
-    const COMPOSE: &str = "
-services:
-  db:
-    image: postgres
-    command: postgres --password ${DB} -x${API_TOKEN}
-    env_file: [db.env, {path: raw.env, format: raw}]
-    environment:
-      POSTGRES_USER: postgres
-      POSTGRES_PASSWORD: ${DB}
-      URL: postgres://postgres:${DB}@db/postgres
-      LEVEL: ${LEVEL}
-    secrets: [license, {source: key, target: /etc/key}]
-secrets: {license: {environment: LICENSE}, key: {file: key.txt}}
-";
-
-    #[test]
-    fn secrets_are_found_in_configurations_and_split_commands() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let here = dir.path();
-        let compose = "services: {db: {image: redis, command: 'db ${A_PASSWORD} ${B_PASSWORD} --auth x-${UNSET:-${C}}', \
-                       volumes: ['./r.conf:/r.conf'], configs: [c]}}\nconfigs: {c: {content: 'MasterAuth x-${D}'}}";
-        for (name, text) in [
-            ("compose.yml", compose),
-            (
-                "db.yaml",
-                "version: 1\ncompose: compose.yml\nservers: [db]\nclients: {speaks: redis}\nworkloads: [set]",
-            ),
-            (
-                ".env",
-                "A_PASSWORD='hidden1 hidden2'\nB_PASSWORD='hidden\\3'\nC=hidden4\nD=hidden5",
-            ),
-            ("r.conf", "# requirepass example\nrequirepass hidden6"),
-        ] {
-            std::fs::write(here.join(name), text).expect("written");
-        }
-        let system = load_description(&here.join("db.yaml")).expect("it is valid");
-        let saved = serde_json::to_string(&system).expect("JSON");
-        assert!(!saved.contains("hidden"), "{saved}");
-        let mut passwords = crate::passwords::Passwords::new();
-        passwords.add(&system, &|it| resolve_secret(it, here));
-        let masked = passwords.mask("hidden1 hidden2 hidden3 hidden4 hidden5 hidden6 example");
-        assert_eq!(masked, "******* ".repeat(6) + "example");
-    }
-
-    #[test]
-    fn origin_decides_what_becomes_a_reference() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let here = dir.path();
-        let compose = "
-services:
-  db:
-    image: redis:${TAG}
-    command: db --threads ${COUNT} --retries 3 --hook=${HOOK} ${OPTIONS}
-    env_file: db.env
-    environment: {INHERITED: , RENAMED: 'x-${LICENSE}', ZONE: UTC, MODE: '${UNSET:-info}', LOG: '${LEVEL}', URL: 'db://a:literal@${HOST}/'}
-    configs: [c]
-configs: {c: {content: 'license ${LICENSE}'}}";
-        let variables = "TAG=7\nCOUNT=3\nHOOK=https://h/hidden1\nOPTIONS='-a hidden2'\nINHERITED=hidden3\nLICENSE=hidden4\n\
-                         ZONE=UTC\nLEVEL=info\nHOST=hidden5\nINNER=hidden7";
-        let description = "version: 1\ncompose: compose.yml\nservers: [db]\nclients: {speaks: redis}\nworkloads: [set]";
-        for (name, text) in [
-            ("compose.yml", compose),
-            ("db.yaml", description),
-            (".env", variables),
-            ("db.env", "FROM_FILE=hidden6\nDERIVED=x-${INNER}"),
-        ] {
-            std::fs::write(here.join(name), text).expect("written");
-        }
-        let system = load_description(&here.join("db.yaml")).expect("it is valid");
-        let saved = serde_json::to_string(&system).expect("JSON");
-        assert!(
-            !saved.contains("hidden") && saved.contains("redis:7"),
-            "{saved}"
-        );
-        let spec = system.server_spec("s1");
-        let short = |text: &str| text.replace("secret:unmasked:", "").replace("@.env", "");
-        assert_eq!(
-            short(&spec.start[0].command.0.join(" ")),
-            "db --threads {COUNT} --retries 3 --hook={HOOK} {1:OPTIONS} {2:OPTIONS}"
-        );
-        let values = ["RENAMED", "ZONE", "MODE", "LOG"].map(|name| short(&spec.env[name]));
-        assert_eq!(values, ["x-{LICENSE}", "UTC", "info", "{LEVEL}"]);
-        let mut passwords = crate::passwords::Passwords::new();
-        passwords.add(&system, &|it| resolve_secret(it, here));
-        assert_eq!(
-            passwords.mask("3 info hidden4 literal"),
-            "3 info hidden4 *******"
-        );
-    }
-
-    #[test]
-    fn secrets_become_references_to_their_sources() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let here = dir.path();
-        let description = "version: 1\ncompose: compose.yml\nservers: [db]\nclients: {speaks: postgres}\n\
-                           workloads: [set]\nclaims: durable";
-        for (name, text) in [
-            ("compose.yml", COMPOSE),
-            ("db.yaml", description),
-            (
-                ".env",
-                "DB=postgres\nAPI_TOKEN=hidden{1}\nLICENSE=hidden-2\nLEVEL=debug",
-            ),
-            ("db.env", "A_PASSWORD='hidden 3'\nDERIVED=x${API_TOKEN}"),
-            ("raw.env", "B_PASSWORD=hidden$four"),
-            ("key.txt", "hidden-5\n"),
-        ] {
-            std::fs::write(here.join(name), text).expect("written");
-        }
-        let system = load_description(&here.join("db.yaml")).expect("it is valid");
-        let saved = serde_json::to_string(&system).expect("JSON");
-        assert!(!saved.contains("hidden"), "{saved}");
-        let spec = system.server_spec("s1");
-        assert_eq!(
-            spec.start[0].command.0.join(" "),
-            "postgres --password {secret:DB@.env} -x{secret:API_TOKEN@.env}"
-        );
-        assert_eq!(
-            spec.env["URL"],
-            "postgres://postgres:{secret:DB@.env}@db/postgres"
-        );
-        assert_eq!(
-            [&spec.env["POSTGRES_USER"], &spec.env["LEVEL"]],
-            ["postgres", "{secret:unmasked:LEVEL@.env}"]
-        );
-        let references = Sources::of(&system).references;
-        let values = references.iter().filter_map(|it| resolve_secret(it, here));
-        assert_eq!(
-            Vec::from_iter(values).join(","),
-            "hidden-5,hidden{1},hidden 3,hidden$four,postgres,hidden-2"
-        );
-
-        let project = ComposeProject {
-            files: vec![here.join("compose.yml")],
-            ..ComposeProject::default()
-        };
-        let (scaffold, _) = project.scaffold(None).expect("it is valid");
-        assert!(scaffold.description.contains("password: \"{secret:DB@"));
-
-        let composite = COMPOSE.replace("PASSWORD: ${DB}", "PASSWORD: x-${LICENSE}");
-        std::fs::write(here.join("compose.yml"), composite).expect("written");
-        let (scaffold, _) = project.scaffold(None).expect("it is valid");
-        assert!(
-            scaffold
-                .description
-                .contains("password: \"x-{secret:LICENSE@")
-        );
-    }
 }
