@@ -119,7 +119,9 @@ impl Passwords {
 
     /// The name in a value that consists of `{secret:NAME}`.
     pub fn secret_name(value: &str) -> Option<&str> {
-        value.strip_prefix("{secret:")?.strip_suffix('}')
+        let inside = value.strip_prefix("{secret:")?.strip_suffix('}')?;
+        // Empty references may follow.
+        inside.split('}').next()
     }
 
     pub fn is_empty(&self) -> bool {

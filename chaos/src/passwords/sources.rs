@@ -9,7 +9,7 @@ use serde_json::{Map, Value as Json};
 
 use super::escapes;
 use crate::stored::description::is_setting;
-use crate::system::{Description, MASK_ONLY, MountSource, UNMASKED, unescape_braces};
+use crate::system::{Description, EMPTY, MountSource, UNMASKED, unescape_braces};
 
 /// The directory in which Compose mounts secrets by default.
 pub(crate) const SECRETS_DIR: &str = "/run/secrets/";
@@ -72,8 +72,15 @@ impl Sources {
         match json {
             Json::String(text) => {
                 let text = &without_unmasked(text);
-                let all = references(text).map(|it| it.trim_start_matches(MASK_ONLY));
-                self.references.extend(all.map(str::to_owned));
+                for reference in references(text) {
+                    let inner = reference.strip_prefix(EMPTY);
+                    // In interpolation, the environment overrides a file.
+                    let inherited = inner
+                        .and_then(|it| it.split('@').next())
+                        .filter(|it| !it.is_empty());
+                    let all = [inner.unwrap_or(reference)].into_iter().chain(inherited);
+                    self.references.extend(all.map(str::to_owned));
+                }
                 passwords_in(text).iter().for_each(|it| self.add(it));
                 for (at, option) in AMBIGUOUS_OPTIONS
                     .iter()

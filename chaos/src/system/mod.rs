@@ -49,9 +49,8 @@ pub use operator::{
 };
 pub(crate) use overrides::DROPPED_ARGUMENTS;
 pub use overrides::UnmarkedProgram;
-pub(crate) use placeholders::MASK_ONLY;
 pub(crate) use placeholders::unescape_braces;
-pub use placeholders::{Host, Placeholders, UNMASKED, escape_braces};
+pub use placeholders::{EMPTY, Host, Placeholders, UNMASKED, escape_braces};
 pub use protocols::{COMMON_OPTIONS, PROTOCOLS, ProtocolSpec};
 pub use releases::{Previous, Release};
 pub(crate) use roles::ALL_SERVERS;

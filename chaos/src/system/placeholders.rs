@@ -10,8 +10,8 @@ const BRACE: &str = "brace";
 const NAME_OR_IP: &str = "name_or_ip";
 /// The prefix of a reference whose value is not saved, but is no password either: `{secret:unmasked:LOG_LEVEL}`.
 pub const UNMASKED: &str = "unmasked:";
-/// The prefix of a reference that expands to nothing, and marks its value as a secret: `{secret:mask:API_KEY}`.
-pub(crate) const MASK_ONLY: &str = "mask:";
+/// The prefix of a reference that must resolve, but expands to nothing: `{secret:empty:API_KEY}`.
+pub const EMPTY: &str = "empty:";
 
 /// Escapes braces so that expansion leaves the text unchanged, as for `${i}` in an imported script.
 pub fn escape_braces(text: &str) -> String {

@@ -189,20 +189,24 @@ fn search(path: &Path, own_levels: u32) -> Vec<PathBuf> {
         |name: &Path| is_data && redact::has_secret(name.as_os_str().as_encoded_bytes(), true);
     let mut found = Vec::new();
     let mut is_withheld = || -> io::Result<bool> {
-        let kind = path.symlink_metadata()?.file_type();
+        let metadata = path.symlink_metadata()?;
+        let kind = metadata.file_type();
         if is_secret(path.file_name().unwrap_or_default().as_ref()) {
             return Ok(true);
         } else if kind.is_symlink() {
             return Ok(is_secret(&path.read_link()?));
         } else if !kind.is_dir() {
-            return Ok(kind.is_file() && has_secret(&File::open(path)?, is_data)?);
+            // Overlayfs leaves an empty file that nobody may read.
+            return Ok(kind.is_file()
+                && metadata.len() > 0
+                && has_secret(&File::open(path)?, is_data)?);
         }
         for entry in fs::read_dir(path)? {
             found.extend(search(&entry?.path(), own_levels.saturating_sub(1)));
         }
         Ok(false)
     };
-    // Overlayfs leaves an empty directory that nobody may read.
+    // It also leaves such a directory.
     if is_withheld().unwrap_or_else(|_| fs::remove_dir(path).is_err()) {
         found.push(path.to_owned());
     }

@@ -31,6 +31,7 @@ mod tests;
 mod topology;
 #[cfg(test)]
 mod topology_tests;
+mod uses;
 mod variables;
 mod volumes;
 

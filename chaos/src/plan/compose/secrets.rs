@@ -11,7 +11,7 @@
 //! | `{secret:@FILE}` | a whole file, without trailing whitespace |
 //! | `{secret:N:REFERENCE}` | the Nth word of another reference, which was interpolated into a command |
 //! | `{secret:unmasked:REFERENCE}` | another reference, whose value does not look like a password |
-//! | `{secret:mask:REFERENCE}` | nothing; it names a password inside the value of the preceding reference |
+//! | `{secret:empty:REFERENCE}` | nothing; it names a part of the preceding reference's value, which must resolve and may be masked |
 //!
 //! A reference replaces only the exact text that it resolves to, so the services get what they would get without it.
 
@@ -23,6 +23,7 @@ use super::ComposeNodes;
 use super::file::{ComposeFile, nested};
 use super::limits::Budget;
 use super::scalars::split_command;
+use super::uses::{Use, interpolations, is_separator, last_word};
 use super::variables::parse_env_file;
 use crate::passwords::{
     SECRETS_DIR, Sources, is_option, is_secret_variable, occurrences, passwords_in, references,
@@ -31,7 +32,7 @@ use crate::plan::error::{Diagnostics, FileId};
 use crate::plan::files::{self, absolute};
 use crate::plan::raw::entries;
 use crate::system::{
-    ClientAccess, MASK_ONLY, MountSource, Overrides, ReadinessProbe, UNMASKED, escape_braces,
+    ClientAccess, EMPTY, MountSource, Overrides, ReadinessProbe, UNMASKED, escape_braces,
     unescape_braces,
 };
 
@@ -46,8 +47,8 @@ const CONTENT: &str = "content";
 /// The value of `{secret:REFERENCE}` in a description whose directory is `here`. If a variable's file does not define
 /// it, as on another machine, the environment may.
 pub fn resolve_secret(reference: &str, here: &Path) -> Option<String> {
-    if reference.starts_with(MASK_ONLY) {
-        return Some(String::new());
+    if let Some(part) = reference.strip_prefix(EMPTY) {
+        return resolve_secret(part, here).map(|_| String::new());
     }
     if let Some((number, whole)) = reference.split_once(':')
         && let Ok(number) = number.parse::<usize>()
@@ -181,32 +182,6 @@ fn file_variables(
     found
 }
 
-/// A place at which a project's file takes a variable.
-struct Use<'a> {
-    name: &'a str,
-    /// The word before it.
-    after: &'a str,
-    /// The letters and digits that touch it, as in `-p${A}` and `${A}mb`.
-    affixes: (&'a str, &'a str),
-}
-
-fn interpolations(file: &str) -> impl Iterator<Item = Use<'_>> {
-    let is_other = |ch: char| !ch.is_ascii_alphanumeric();
-    file.match_indices('$').filter_map(move |(at, _)| {
-        let (before, rest) = (&file[..at], &file[at + 1..]);
-        let braced = rest.strip_prefix('{');
-        let end = braced
-            .and_then(|it| it.split_once(['}', '\n']))
-            .unwrap_or_default()
-            .1;
-        Some(Use {
-            name: braced.unwrap_or(rest).split(is_separator).next()?,
-            after: last_word(before),
-            affixes: (before.rsplit(is_other).next()?, end.split(is_other).next()?),
-        })
-    })
-}
-
 struct Secret {
     reference: String,
     value: String,
@@ -220,8 +195,8 @@ struct Secret {
     is_literal: bool,
     /// See [`Use::affixes`].
     affixes: BTreeSet<(String, String)>,
-    /// The references to the passwords inside a value that is not masked as a whole.
-    passwords: Vec<String>,
+    /// The empty references that follow its own.
+    parts: String,
 }
 
 /// The secrets of a project, the longest first.
@@ -300,12 +275,6 @@ impl<'a> Secrets<'a> {
                 .any(|it| !occurrences(it.as_bytes(), value).is_empty())
         };
         unmasked.retain(|(_, value)| candidates.iter().all(|(_, password)| password != value));
-        let passwords_inside = |value: &str| {
-            let inside = candidates
-                .iter()
-                .filter(|(_, it)| !occurrences(value.as_bytes(), it).is_empty() && !is_in_yaml(it));
-            Vec::from_iter(inside.map(|(reference, _)| reference.clone()))
-        };
         let words_before = |text: &str| {
             let uses = yaml.iter().flat_map(|file| {
                 let starts = occurrences(file.as_bytes(), text).into_iter();
@@ -313,17 +282,48 @@ impl<'a> Secrets<'a> {
             });
             BTreeSet::from_iter(uses)
         };
-        let mut uses = Vec::from_iter(read.files().flat_map(|(_, _, file)| interpolations(file)));
+        let (mut uses, mut used_in_env_files) = (Vec::new(), BTreeSet::new());
+        for (id, _, text) in read.files() {
+            let scope = file.scopes.get(&id);
+            let found = interpolations(text, &|name| scope.unwrap_or(&file.project).variable(name));
+            used_in_env_files.extend(
+                found
+                    .iter()
+                    .filter(|_| scope.is_none())
+                    .map(|it| it.name.clone()),
+            );
+            uses.extend(found);
+        }
         let configs = nested(&file.root, &["configs"])
             .into_iter()
             .flat_map(entries);
         uses.extend(configs.filter_map(|(_, config)| {
             Some(Use {
-                name: nested(config.value, &["environment"])?.text()?,
-                after: CONTENT,
-                affixes: ("", ""),
+                name: nested(config.value, &["environment"])?.text()?.into(),
+                after: CONTENT.into(),
+                ..Use::default()
             })
         }));
+        // A value that is referenced as a whole hides the passwords and the inherited variables in it.
+        let parts_of = |reference: &str, value: &str, is_password: bool| {
+            let is_inherited = |it: &(String, String)| {
+                reference.contains('@')
+                    && used_in_env_files.contains(&it.0)
+                    && !it.1.is_empty()
+                    && value.contains(&it.1)
+            };
+            let is_masked = |it: &str| {
+                !is_password && !occurrences(value.as_bytes(), it).is_empty() && !is_in_yaml(it)
+            };
+            let passwords = candidates
+                .iter()
+                .filter(|it| is_inherited(it) || is_masked(&it.1));
+            let passwords = passwords.map(|it| format!("{{secret:{EMPTY}{}}}", it.0));
+            let others = unmasked.iter().filter(|it| is_inherited(it));
+            passwords
+                .chain(others.map(|it| format!("{{secret:{UNMASKED}{EMPTY}{}}}", it.0)))
+                .collect()
+        };
         let all = candidates
             .iter()
             .map(|it| (it, true))
@@ -337,19 +337,17 @@ impl<'a> Secrets<'a> {
                 .unwrap_or_default();
             let uses = uses.iter().filter(|it| it.name == name);
             let after = uses.clone().map(|it| it.after.to_owned());
-            let affixes = uses.map(|it| it.affixes).chain([("", "")]);
+            let affixes = uses
+                .map(|it| it.affixes.clone())
+                .chain([Default::default()]);
             Secret {
                 reference: reference.clone(),
                 value: value.clone(),
                 is_ambiguous: is_in_yaml(value),
                 unmasked_after: (!is_password).then(|| after.collect()),
                 is_literal: !is_password && words_before(value).contains(name),
-                affixes: affixes.map(|(a, b)| (a.into(), b.into())).collect(),
-                passwords: if is_password {
-                    Vec::new()
-                } else {
-                    passwords_inside(value)
-                },
+                affixes: affixes.collect(),
+                parts: parts_of(reference, value, is_password),
             }
         }));
         all.sort_by_key(|secret| std::cmp::Reverse(secret.value.len()));
@@ -474,11 +472,7 @@ impl<'a> Secrets<'a> {
 impl Secret {
     fn placeholder(&self) -> String {
         let prefix = self.unmasked_after.as_ref().map_or("", |_| UNMASKED);
-        let masks = self
-            .passwords
-            .iter()
-            .map(|it| format!("{{secret:{MASK_ONLY}{it}}}"));
-        format!("{{secret:{prefix}{}}}", self.reference) + &String::from_iter(masks)
+        format!("{{secret:{prefix}{}}}{}", self.reference, self.parts)
     }
 
     /// Where `text` has the value, as a word or between the affixes of one of its uses.
@@ -490,16 +484,6 @@ impl Secret {
         });
         places.collect()
     }
-}
-
-fn is_separator(ch: char) -> bool {
-    !ch.is_ascii_alphanumeric() && ch != '_'
-}
-
-fn last_word(text: &str) -> &str {
-    text.rsplit(is_separator)
-        .find(|word| !word.is_empty())
-        .unwrap_or_default()
 }
 
 fn variable_of(reference: &str) -> &str {

@@ -162,7 +162,7 @@ fn a_variable_is_a_reference_wherever_it_is_interpolated() {
 services:
   db:
     image: redis
-    command: db -p${DB_PASSWORD} --pin id${PIN} --memory ${MEMORY}mb
+    command: db -p${DB_PASSWORD} --pin id${PIN} --memory ${MEMORY}${UNIT:-mb} -x${UNSET:-${PIN}}${DB_PASSWORD}
     env_file: db.env
     environment: {LINE: '${LINE}'}
     configs: [c]
@@ -190,11 +190,14 @@ configs: {c: {environment: LICENSE}}";
     };
     assert_eq!(
         expand(&spec.start[0].command.0.join(" ")),
-        "db -pzq1 --pin idzq2 --memory zq3mb"
+        "db -pzq1 --pin idzq2 --memory zq3mb -xzq2zq1"
     );
     assert_eq!(expand(&spec.env["HOOK"]), "https://h/T1/zq-hook");
     assert_eq!(expand(&spec.env["LINE"]), "zq-head-zq-key-zq-tail");
     let mut passwords = crate::passwords::Passwords::new();
     passwords.add(&system, &|it| resolve_secret(it, here));
     assert_eq!(passwords.mask("zq-head zq-key"), "zq-head *******");
+    let overridden = |it: &str| (it == "API_KEY").then(|| "another-key".to_owned());
+    passwords.add(&system, &overridden);
+    assert_eq!(passwords.mask("another-key"), "***********");
 }
