@@ -71,10 +71,9 @@ fn results_are_written_as_stored() {
         for check in written["checks"].as_array_mut().expect("checks") {
             // That release had no typed violations, which the reader derives.
             for violation in check["violations"].as_array_mut().expect("violations") {
-                violation
-                    .as_object_mut()
-                    .expect("a violation")
-                    .remove("kind");
+                let violation = violation.as_object_mut().expect("a violation");
+                violation.remove("kind");
+                violation.remove("storage_note");
             }
             // Nor had it titles for these checks.
             if ["aborted-read", "poll-skip", "nonmonotonic-poll"]
