@@ -63,26 +63,29 @@ fn plans_are_written_as_stored() {
     }
 }
 
+/// Removes the typed fields that the stored result lacks, and that the reader derives from its texts.
+fn remove_derived(written: &mut Value, stored: &Value) {
+    const DERIVED: [&str; 5] = ["cause", "kind", "plan_line", "storage_note", "title"];
+    match written {
+        Value::Object(fields) => fields.retain(|name, value| {
+            remove_derived(value, &stored[name]);
+            stored.get(name).is_some() || !DERIVED.contains(&name.as_str())
+        }),
+        Value::Array(items) => {
+            for (index, item) in items.iter_mut().enumerate() {
+                remove_derived(item, &stored[index]);
+            }
+        }
+        _ => {}
+    }
+}
+
 #[apply(fast!)]
 fn results_are_written_as_stored() {
     for (file, text) in stored("result.json", SAVED_RUNS) {
         let result = RunResult::from_json(&text).expect(&file);
         let mut written = serde_json::to_value(&result).expect("JSON");
-        for check in written["checks"].as_array_mut().expect("checks") {
-            // That release had no typed violations, which the reader derives.
-            for violation in check["violations"].as_array_mut().expect("violations") {
-                let violation = violation.as_object_mut().expect("a violation");
-                violation.remove("kind");
-                violation.remove("storage_note");
-            }
-            // Nor had it titles for these checks.
-            if ["aborted-read", "poll-skip", "nonmonotonic-poll"]
-                .iter()
-                .any(|name| check["property"] == *name)
-            {
-                check.as_object_mut().expect("a check").remove("title");
-            }
-        }
+        remove_derived(&mut written, &serde_json::from_str(&text).expect("JSON"));
         assert_same_json(written.to_string().as_bytes(), &text, &file);
     }
 }

@@ -108,8 +108,11 @@ fn secrets_become_references_to_their_sources() {
             ".env",
             "DB=postgres\nAPI_TOKEN=hidden{1}\nLICENSE=hidden-2\nLEVEL=debug",
         ),
-        ("db.env", "A_PASSWORD='hidden 3'\nDERIVED=x${API_TOKEN}"),
-        ("raw.env", "B_PASSWORD=hidden$four"),
+        (
+            "db.env",
+            "A_PASSWORD='hidden3 three'\nDERIVED=x${API_TOKEN}",
+        ),
+        ("raw.env", "B_PASSWORD=hidden4$four"),
         ("key.txt", "hidden-5\n"),
     ] {
         std::fs::write(here.join(name), text).expect("written");
@@ -134,7 +137,7 @@ fn secrets_become_references_to_their_sources() {
     let values = references.iter().filter_map(|it| resolve_secret(it, here));
     assert_eq!(
         Vec::from_iter(values).join(","),
-        "hidden-5,hidden{1},hidden 3,hidden$four,postgres,hidden-2"
+        "hidden-5,hidden{1},hidden3 three,hidden4$four,postgres,hidden-2"
     );
 
     let project = ComposeProject {
@@ -168,7 +171,7 @@ services:
     configs: [c]
 configs: {c: {environment: LICENSE}}";
     let variables = "DB_PASSWORD=zq1\nPIN=zq2\nMEMORY=zq3\nLICENSE=zq-license\nTEAM=T1\n\
-                     API_KEY=zq-key\nLINE=zq-head-${API_KEY}-zq-tail";
+                     API_KEY=zq-api-key\nLINE=zq-head-${API_KEY}-zq-tail";
     let description = "version: 1\ncompose: compose.yml\nservers: [db]\nclients: {speaks: redis}\nworkloads: [set]";
     for (name, text) in [
         ("compose.yml", compose),
@@ -193,10 +196,10 @@ configs: {c: {environment: LICENSE}}";
         "db -pzq1 --pin idzq2 --memory zq3mb -xzq2zq1"
     );
     assert_eq!(expand(&spec.env["HOOK"]), "https://h/T1/zq-hook");
-    assert_eq!(expand(&spec.env["LINE"]), "zq-head-zq-key-zq-tail");
+    assert_eq!(expand(&spec.env["LINE"]), "zq-head-zq-api-key-zq-tail");
     let mut passwords = crate::passwords::Passwords::new();
     passwords.add(&system, &|it| resolve_secret(it, here));
-    assert_eq!(passwords.mask("zq-head zq-key"), "zq-head *******");
+    assert_eq!(passwords.mask("zq-head zq-api-key"), "zq-head **********");
     let overridden = |it: &str| (it == "API_KEY").then(|| "another-key".to_owned());
     passwords.add(&system, &overridden);
     assert_eq!(passwords.mask("another-key"), "***********");
