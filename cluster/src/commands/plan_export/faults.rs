@@ -34,7 +34,7 @@ pub(super) fn from_records(
     records: &[FaultRecord],
     names: &mut ServerRenames,
 ) -> Vec<ExportedFault> {
-    let mut faults = Vec::new();
+    let (mut faults, mut removed) = (Vec::new(), Vec::new());
     for (index, record) in records.iter().enumerate() {
         let FaultRecord::Break {
             at_us,
@@ -66,8 +66,16 @@ pub(super) fn from_records(
             }
             if *change == MembersChange::Add {
                 names.assign(server);
+                removed.retain(|it| *it != server);
+            } else if *change == MembersChange::Remove {
+                removed.push(server);
             }
         }
+        // A removal is recorded at its start, and its server runs until it ends. A plan cannot target that server.
+        let is_member = |node: &&String| {
+            matches!(effect, FaultEffect::Members(MembersChange::Remove))
+                || !removed.iter().any(|it| *it == name::server_of(node))
+        };
         let later = &records[index + 1..];
         let done = |ends_us, item| ExportedFault {
             at_us: *at_us,
@@ -81,6 +89,7 @@ pub(super) fn from_records(
                           is_end: &dyn Fn(&FaultRecord, &str) -> bool| {
             let hit: Vec<&String> = resolved
                 .iter()
+                .filter(is_member)
                 .filter(|node| changes.iter().any(|change| is_hit(change, node)))
                 .collect();
             let mut groups: Vec<(Option<u64>, Vec<String>)> = Vec::new();
@@ -110,7 +119,7 @@ pub(super) fn from_records(
             items.collect::<Vec<_>>()
         };
         let is_healed = |record: &FaultRecord, _: &str| matches!(record, FaultRecord::Heal { links, .. } if links.contains(fault));
-        match effect {
+        match &effect {
             FaultEffect::Kill | FaultEffect::Stop => {
                 faults.extend(node_fault(&exited, &any_change(started)))
             }
