@@ -229,6 +229,8 @@ fn is_expected(output: &Output) -> bool {
         "no server re",
         // A disk fault or another command can end a server while it starts.
         "it exited before it was ready",
+        // Another command can keep the new server down. The round repeats the change after the heal.
+        "the change goes on in the background",
     ];
     let has_reason = reasons.iter().any(|reason| output.stderr.contains(reason));
     [0, 4, 137].contains(&output.code()) || has_reason
