@@ -2,13 +2,12 @@
 //! returns.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions};
+use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::RangeInclusive;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{self as unix, UnixDatagram};
 
-use nix::fcntl::{FcntlArg, fcntl};
-use nix::libc;
-use nix::unistd::Uid;
 use paxosctl_node::io::ServerAddresses;
 use paxosctl_tables::ServerId;
 use rand::{Rng, RngExt};
@@ -20,23 +19,19 @@ use crate::program::process::NodeHosts;
 const MIN_PORT: u16 = 10_000;
 const MAX_ATTEMPTS: usize = 2_000;
 
-/// The ports of one cluster, reserved against the same user's other clusters until dropped.
+/// The ports of one cluster, reserved against all other clusters until dropped.
 #[derive(Debug)]
 pub struct Ports {
     pub balancer: SocketAddr,
     /// Addresses of s1, s2, …
     pub servers: Vec<SocketAddr>,
-    locks: PortLocks,
+    reservations: Reservations,
 }
 
-/// Port reservations: byte-range locks on a file that all of a user's clusters share. The kernel releases them when the
-/// process exits.
+/// Port reservations, as abstract Unix sockets. Like ports, their names are shared by all users of a network namespace, and
+/// the kernel releases them when the process exits.
 #[derive(Debug, Default)]
-struct PortLocks {
-    /// `None` if the file cannot be opened. Ports are then only probed, so two clusters that start simultaneously can
-    /// pick the same one. The cluster whose node fails to listen chooses again.
-    file: Option<File>,
-}
+struct Reservations(Vec<UnixDatagram>);
 
 /// Ports that a plan specifies. The rest are allocated.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -81,8 +76,7 @@ impl Ports {
         random: &mut impl Rng,
     ) -> Result<Ports, PortError> {
         let ranges = ranges_outside(ephemeral_range());
-        let locks = PortLocks::open();
-        let mut taken: Vec<u16> = Vec::new();
+        let mut reservations = Reservations::default();
         let mut named = Vec::new();
         named.push(("balancer".to_owned(), fixed.balancer.map(u32::from)));
         for index in 0..servers {
@@ -101,25 +95,22 @@ impl Ports {
                 port: requested,
                 node: node.clone(),
             })?;
-            if taken.contains(&port) || !is_free(port) || !locks.try_lock(port) {
+            if !reservations.reserve(port) {
                 return Err(PortError::Taken {
                     port,
                     node: node.clone(),
                 });
             }
-            taken.push(port);
             ports[position] = port;
         }
         for port in ports.iter_mut().filter(|port| **port == 0) {
-            let found = any_free(&ranges, &taken, &locks, random)?;
-            taken.push(found);
-            *port = found;
+            *port = reservations.reserve_any(&ranges, random)?;
         }
         let at = |port: &u16| SocketAddr::from((Ipv4Addr::LOCALHOST, *port));
         Ok(Ports {
             balancer: at(&ports[0]),
             servers: ports[1..].iter().map(at).collect(),
-            locks,
+            reservations,
         })
     }
 
@@ -136,43 +127,30 @@ impl Ports {
     ///
     /// # Errors
     /// No port is free.
-    pub fn allocate_one(
-        &mut self,
-        taken: &ServerAddresses,
-        random: &mut impl Rng,
-    ) -> Result<SocketAddr, PortError> {
-        if self.locks.file.is_none() {
-            self.locks = PortLocks::open();
-        }
-        let taken = taken.values().chain([&self.balancer]);
-        let taken: Vec<u16> = taken.map(SocketAddr::port).collect();
-        let port = any_free(
-            &ranges_outside(ephemeral_range()),
-            &taken,
-            &self.locks,
-            random,
-        )?;
+    pub fn allocate_one(&mut self, random: &mut impl Rng) -> Result<SocketAddr, PortError> {
+        let port = self
+            .reservations
+            .reserve_any(&ranges_outside(ephemeral_range()), random)?;
         Ok((Ipv4Addr::LOCALHOST, port).into())
     }
 
-    /// The ports of a running cluster. No locks are taken: the nodes hold the ports while they are up.
-    pub fn from_running(balancer: SocketAddr, servers: Vec<SocketAddr>) -> Ports {
+    fn unreserved(balancer: SocketAddr, servers: Vec<SocketAddr>) -> Ports {
         Ports {
             balancer,
             servers,
-            locks: PortLocks::default(),
+            reservations: Reservations::default(),
         }
     }
 
     /// The ports of nodes in isolated hosts, where no conflicts are possible.
     pub fn in_hosts(hosts: &NodeHosts, fixed: FixedPorts) -> Ports {
         let (balancer, servers) = hosts.addresses(fixed.balancer, fixed.first_server);
-        Ports::from_running(balancer, servers)
+        Ports::unreserved(balancer, servers)
     }
 
     /// An empty placeholder.
     pub fn none() -> Ports {
-        Ports::from_running((Ipv4Addr::LOCALHOST, 0).into(), Vec::new())
+        Ports::unreserved((Ipv4Addr::LOCALHOST, 0).into(), Vec::new())
     }
 
     /// Unchecked addresses, for command lines that are never run.
@@ -183,7 +161,7 @@ impl Ports {
             servers: (1..=servers)
                 .map(|index| SocketAddr::from((Ipv4Addr::LOCALHOST, 7000 + index)))
                 .collect(),
-            locks: PortLocks::default(),
+            reservations: Reservations::default(),
         }
     }
 
@@ -206,47 +184,34 @@ fn is_free(port: u16) -> bool {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
 }
 
-fn any_free(
-    ranges: &[RangeInclusive<u16>],
-    taken: &[u16],
-    locks: &PortLocks,
-    random: &mut impl Rng,
-) -> Result<u16, PortError> {
-    let total: u32 = ranges.iter().map(size).sum();
-    for _ in 0..MAX_ATTEMPTS {
-        let port = nth(ranges, random.random_range(0..total));
-        if !taken.contains(&port) && is_free(port) && locks.try_lock(port) {
-            return Ok(port);
-        }
-    }
-    Err(PortError::NoneFree {
-        from: ranges.first().map_or(0, |range| *range.start()),
-        to: ranges.last().map_or(0, |range| *range.end()),
-        tries: MAX_ATTEMPTS,
-    })
-}
-
-impl PortLocks {
-    fn open() -> PortLocks {
-        let name = format!("paxosctl-ports-{}.lock", Uid::current());
-        let mut options = OpenOptions::new();
-        let options = options.create(true).truncate(false).write(true);
-        PortLocks {
-            file: options.open(std::env::temp_dir().join(name)).ok(),
+impl Reservations {
+    /// Reserves a port, unless it is reserved already or in use.
+    fn reserve(&mut self, port: u16) -> bool {
+        let name = unix::SocketAddr::from_abstract_name(format!("paxosctl-port-{port}"));
+        match name.and_then(|name| UnixDatagram::bind_addr(&name)) {
+            // The probe comes second, because it would keep the port's owner from listening.
+            Ok(reservation) if is_free(port) => {
+                self.0.push(reservation);
+                true
+            }
+            _ => false,
         }
     }
 
-    /// Tries to reserve a port. Another cluster may hold it even while its node is down.
-    fn try_lock(&self, port: u16) -> bool {
-        let byte = libc::flock {
-            l_type: libc::F_WRLCK as i16,
-            l_whence: libc::SEEK_SET as i16,
-            l_start: port.into(),
-            l_len: 1,
-            l_pid: 0,
-        };
-        let lock = |file| fcntl(file, FcntlArg::F_OFD_SETLK(&byte)).is_ok();
-        self.file.as_ref().is_none_or(lock)
+    fn reserve_any(
+        &mut self,
+        ranges: &[RangeInclusive<u16>],
+        random: &mut impl Rng,
+    ) -> Result<u16, PortError> {
+        let total: u32 = ranges.iter().map(size).sum();
+        let mut candidates = (0..MAX_ATTEMPTS).map(|_| nth(ranges, random.random_range(0..total)));
+        candidates
+            .find(|port| self.reserve(*port))
+            .ok_or(PortError::NoneFree {
+                from: ranges.first().map_or(0, |range| *range.start()),
+                to: ranges.last().map_or(0, |range| *range.end()),
+                tries: MAX_ATTEMPTS,
+            })
     }
 }
 
@@ -327,7 +292,7 @@ mod tests {
 
     #[test]
     fn concurrent_clusters_get_different_ports() {
-        // Same seed, so only the first cluster's locks keep the ports apart.
+        // Same seed, so only the first cluster's reservations keep the ports apart.
         let choose = || {
             Ports::choose(5, FixedPorts::default(), &mut ChaCha8Rng::seed_from_u64(7))
                 .expect("free ports")

@@ -45,6 +45,10 @@ pub enum Event {
     Ready {
         address: String,
     },
+    /// The node cannot bind its address, and exits.
+    CannotListen {
+        reason: String,
+    },
     /// New link rules are in force.
     Links {
         generation: u64,

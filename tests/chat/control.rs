@@ -1,6 +1,7 @@
 //! The chat backend's control of real nodes: requests at any moment of a node's life, and membership changes.
 
 use std::fs;
+use std::net::TcpListener;
 use std::time::Duration;
 
 use nix::sys::signal::kill as send_signal;
@@ -233,4 +234,20 @@ fn faults_that_coincide_with_a_membership_change_accuse_nobody() {
             assert!(!run.stdout.contains(reason), "{}", run.stdout);
         }
     }
+}
+
+#[apply(fast!)]
+fn a_port_that_another_program_took_fails_the_run() {
+    let workdir = Workdir::new();
+    let mut backend = start(&workdir);
+    let address = backend.balancer_address();
+    kill(&mut backend, &["balancer"]);
+    let _listener = TcpListener::bind(address).expect("the port is free");
+    assert!(backend.failure().is_none());
+    restart(&mut backend, &["balancer"]);
+    let failure = backend.failure().expect("no verdict").0;
+    assert!(
+        failure.contains(&format!("balancer cannot listen on {address}")),
+        "{failure}"
+    );
 }

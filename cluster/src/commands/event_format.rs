@@ -16,6 +16,7 @@ pub fn describe(event: &Event) -> Option<String> {
     Some(match event {
         Event::Started { pid, .. } => format!("started, pid {pid}"),
         Event::Ready { address } => format!("ready at {address}"),
+        Event::CannotListen { reason } => reason.clone(),
         Event::Links { generation } => format!("applied network fault rules, version {generation}"),
         Event::LinkCounts { generation, counts } => {
             let rules: Vec<String> = counts

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -65,9 +64,7 @@ async fn serve(
 ) -> Result<(), NodeError> {
     let started = Instant::now();
     let address = config.listen;
-    let listener = TcpListener::bind(address)
-        .await
-        .map_err(|source| NodeError::Listen { address, source })?;
+    let listener = process::listen(address, reporter).await?;
     let (inputs, mut arriving) = mpsc::channel(INPUT_CAPACITY);
     let mut balancer = Balancer::new(Config {
         servers: config.servers,

@@ -8,10 +8,12 @@
 //! - A node loads its rules again before its first message: a server or balancer after it has reported that it is ready,
 //!   and a client after it has reported its start. So rules written before that report need no acknowledgement.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::thread;
 
 use nix::sys::signal::Signal;
+use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
@@ -113,6 +115,17 @@ pub fn runtime() -> Result<Runtime, NodeError> {
         .enable_all()
         .build()
         .map_err(NodeError::Start)
+}
+
+/// Binds the node's address. A failure is reported as an event, so that paxosctl can tell it from a crash.
+pub async fn listen(address: SocketAddr, reporter: Reporter) -> Result<TcpListener, NodeError> {
+    TcpListener::bind(address).await.map_err(|source| {
+        let error = NodeError::Listen { address, source };
+        reporter.event(Event::CannotListen {
+            reason: error.to_string(),
+        });
+        error
+    })
 }
 
 /// Reports the final link rule counters, and that the node stops on request.

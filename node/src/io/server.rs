@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -103,9 +102,7 @@ async fn serve(
     let reporter = Reporter;
     let me = config.server;
     let address = own_address(&config)?;
-    let listener = TcpListener::bind(address)
-        .await
-        .map_err(|source| NodeError::Listen { address, source })?;
+    let listener = process::listen(address, reporter).await?;
 
     let recovered = opened.recovered;
     reporter.event(recovered.to_event());

@@ -83,7 +83,7 @@ impl ChatBackend {
     fn allocate_address(&mut self) -> Result<SocketAddr, BackendError> {
         let seed = random_u64().map_err(|error| BackendError(error.to_string()))?;
         let mut random = ChaCha8Rng::seed_from_u64(seed);
-        let address = self.ports.allocate_one(&self.addresses, &mut random);
+        let address = self.ports.allocate_one(&mut random);
         address.map_err(|error| BackendError(error.to_string()))
     }
 

@@ -89,7 +89,8 @@ pub struct ChatBackend {
     /// The switch's hit counts that were already reported, if there is a switch.
     packets: LinkCounters,
     host_faults: HostFaultTables,
-    unreadable: Option<String>,
+    /// The first reason why a run can have no verdict.
+    failure: Option<BackendError>,
     /// `None` for a long-lived cluster, which has no verdict.
     cpu: Option<CpuMonitor>,
 }
@@ -282,11 +283,19 @@ impl ChatBackend {
                 unreadable,
             } => (node, events, unreadable),
         };
-        if self.unreadable.is_none() {
-            self.unreadable = unreadable.map(|line| format!("{name}: {line}"));
+        if let Some(line) = unreadable {
+            // The history would be incomplete.
+            self.failure.get_or_insert(BackendError(format!(
+                "cannot parse a node's event: {name}: {line}"
+            )));
         }
         for event in events {
             match event.event {
+                Event::CannotListen { reason } => {
+                    self.failure
+                        .get_or_insert(BackendError(format!("{name} {reason}")));
+                    continue;
+                }
                 Event::Opened => self.opened = true,
                 Event::Leading { .. } => self.has_leader = true,
                 Event::Members {
@@ -496,10 +505,8 @@ impl Backend for ChatBackend {
         pending.map_or(Vec::new(), |change| self.changes_made(change))
     }
 
-    /// An unreadable event fails the run, because the history would be incomplete.
     fn failure(&self) -> Option<BackendError> {
-        let line = self.unreadable.as_ref()?;
-        Some(BackendError(format!("cannot parse a node's event: {line}")))
+        self.failure.clone()
     }
 }
 

@@ -154,7 +154,7 @@ impl ChatBackend {
             links: LinkRules::default(),
             packets: LinkCounters::default(),
             host_faults: HostFaultTables::default(),
-            unreadable: None,
+            failure: None,
         })
     }
 

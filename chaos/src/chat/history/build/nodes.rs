@@ -228,6 +228,7 @@ impl HistoryBuilder {
                 });
             }
             Event::Ready { .. }
+            | Event::CannotListen { .. }
             | Event::Links { .. }
             | Event::Machine { .. }
             | Event::MachineRefused { .. }
