@@ -322,6 +322,22 @@ fn membership_change_survives_a_restart_of_its_server() {
     workdir.run(&["down"]).expect_code(0);
 }
 
+#[apply(fast!)]
+fn a_heal_restarts_the_server_that_a_membership_change_waits_for() {
+    let workdir = workdir();
+    LiveCluster::up(&workdir, "chat.yaml");
+    // Without a quorum the change cannot commit.
+    workdir.run(&["pause", "s2,s3"]).expect_code(0);
+    let add = workdir.command(&["add", "s4"]).spawn().expect("it starts");
+    wait_for(&workdir, "s4", "learns");
+    workdir.run(&["kill", "s4"]).expect_code(0);
+    workdir.run(&["heal"]).expect_code(0);
+    wait_for_exit(add).expect_code(0);
+    assert_eq!(voters(&workdir), ["s1", "s2", "s3", "s4"]);
+    workdir.run(&["down"]).expect_code(0);
+    workdir.run(&["plan", "export"]).expect_code(0);
+}
+
 #[apply(slow!)]
 fn invalid_membership_changes_fail_with_a_hint() {
     let workdir = workdir();

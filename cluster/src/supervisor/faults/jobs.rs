@@ -10,7 +10,7 @@ use paxosctl_engine::under_test::{Action, NodeChange, RunningAction};
 use super::super::listener::Responder;
 use super::super::rpc::{FaultRequest, Report, Response, Step};
 use super::super::system::SupervisedSystem;
-use super::{FaultId, FaultOwner, ManualFault, covers, down_processes};
+use super::{FaultCategory, FaultId, FaultOwner, ManualFault, covers, down_processes};
 use crate::program::clock::monotonic;
 
 /// Time for which a command waits for the servers that it started. Without a quorum, some never become ready.
@@ -213,14 +213,14 @@ impl FaultOwner {
         true
     }
 
-    /// A heal also waits for the injections that it ends.
+    /// A heal also waits for the injections that it ends. It ends no membership change, which may itself wait for the heal.
     fn may_start(&self, operation: &Operation, action: &Action, node: &str) -> bool {
         let mut healed = operation.overrides.iter();
         let is_injecting = operation.injection.is_none()
             && healed.any(|id| {
-                self.table
-                    .get(id)
-                    .is_some_and(|fault| fault.is_injecting(node))
+                self.table.get(id).is_some_and(|fault| {
+                    fault.category != FaultCategory::Members && fault.is_injecting(node)
+                })
             });
         !is_injecting && !self.must_wait(action, node)
     }
