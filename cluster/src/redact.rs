@@ -13,7 +13,7 @@ use std::sync::{Mutex, Once, PoisonError, RwLock, RwLockReadGuard};
 
 use paxosctl_engine::passwords::{Matches, Passwords, literal_passwords, overwrite, references};
 use paxosctl_engine::plan::{Plan, resolve_secret};
-use paxosctl_engine::system::{Description, EMPTY, UNMASKED};
+use paxosctl_engine::system::{Description, SecretReference, UNMASKED};
 
 use crate::program::output::note;
 use crate::program::sync_util::lock;
@@ -63,10 +63,9 @@ pub fn needs_private_dir(plan: &Plan) -> bool {
 pub fn missing_references(description: &Description) -> BTreeSet<String> {
     let json = json(description);
     let missing = references(&json).filter(|reference| secret(reference, description).is_none());
-    let is_number = |ch: char| ch.is_ascii_digit();
-    let sources = missing.map(|it| it.trim_start_matches(EMPTY));
-    let sources = sources.map(|it| it.trim_start_matches(is_number).trim_start_matches(':'));
-    sources.map(str::to_owned).collect()
+    missing
+        .map(|reference| SecretReference::parse(reference).source.to_owned())
+        .collect()
 }
 
 fn json(description: &Description) -> String {

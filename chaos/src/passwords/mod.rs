@@ -47,7 +47,7 @@ impl Passwords {
     pub fn add(&mut self, system: &Description, secret: &dyn Fn(&str) -> Option<String>) {
         literal_passwords(system)
             .iter()
-            .for_each(|it| self.insert_with_parts(it));
+            .for_each(|password| self.insert_with_parts(password));
         self.add_resolved(system, secret);
     }
 
@@ -58,15 +58,15 @@ impl Passwords {
         // References also pass the directories of installations, such as KAFKA_HOME.
         let is_dir = |value: &String| value.starts_with('/') && Path::new(value).is_dir();
         values
-            .filter(|it| !is_dir(it))
-            .for_each(|it| self.insert_with_parts(&it));
+            .filter(|value| !is_dir(value))
+            .for_each(|value| self.insert_with_parts(&value));
         for text in sources.files.iter().filter_map(|file| secret(file)) {
             let settings = text
                 .lines()
                 .filter(|line| !line.trim_start().starts_with('#'));
             settings
                 .flat_map(passwords_in)
-                .for_each(|it| self.insert(&it));
+                .for_each(|password| self.insert(&password));
         }
         let resolve = |value: &Option<String>| match Passwords::secret_name(value.as_ref()?) {
             Some(name) => secret(name),
@@ -84,7 +84,7 @@ impl Passwords {
         self.insert(secret);
         sources::passwords_in_secret(secret)
             .iter()
-            .for_each(|it| self.insert(it));
+            .for_each(|password| self.insert(password));
     }
 
     /// Adds a password, also in base64 and hexadecimal.

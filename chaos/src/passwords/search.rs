@@ -138,7 +138,7 @@ impl Patterns {
         let has_anchor = |text: &[u8]| {
             long.iter().any(|anchor| {
                 text.windows(anchor.len())
-                    .any(|it| it[0] == anchor[0] && it == *anchor)
+                    .any(|window| window[0] == anchor[0] && window == *anchor)
             })
         };
         if let Some(stride) = long

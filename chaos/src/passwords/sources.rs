@@ -9,7 +9,7 @@ use serde_json::{Map, Value as Json};
 
 use super::escapes;
 use crate::stored::description::is_setting;
-use crate::system::{Description, EMPTY, MountSource, UNMASKED, unescape_braces};
+use crate::system::{Description, EMPTY, MountSource, SecretReference, UNMASKED, unescape_braces};
 
 /// The directory in which Compose mounts secrets by default.
 pub(crate) const SECRETS_DIR: &str = "/run/secrets/";
@@ -73,13 +73,13 @@ impl Sources {
             Json::String(text) => {
                 let text = &without_unmasked(text);
                 for reference in references(text) {
-                    let inner = reference.strip_prefix(EMPTY);
+                    let parsed = SecretReference::parse(reference);
+                    self.references
+                        .insert(reference.trim_start_matches(EMPTY).to_owned());
                     // In interpolation, the environment overrides a file.
-                    let inherited = inner
-                        .and_then(|it| it.split('@').next())
-                        .filter(|it| !it.is_empty());
-                    let all = [inner.unwrap_or(reference)].into_iter().chain(inherited);
-                    self.references.extend(all.map(str::to_owned));
+                    if parsed.is_empty && !parsed.variable().is_empty() {
+                        self.references.insert(parsed.variable().to_owned());
+                    }
                 }
                 passwords_in(text).iter().for_each(|it| self.add(it));
                 for (at, option) in AMBIGUOUS_OPTIONS

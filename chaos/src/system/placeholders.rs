@@ -1,17 +1,13 @@
 //! Expands placeholders such as `{ip}` for one node.
 
 use super::BuiltIn;
-use super::{Description, Group};
+use super::{Description, Group, SecretReference, UNMASKED};
 use crate::workload::Model;
 
 /// The placeholder for `{`.
 const BRACE: &str = "brace";
 /// The placeholder for the address at which other nodes find a node.
 const NAME_OR_IP: &str = "name_or_ip";
-/// The prefix of a reference whose value is not saved, but is no password either: `{secret:unmasked:LOG_LEVEL}`.
-pub const UNMASKED: &str = "unmasked:";
-/// The prefix of a reference that must resolve, but expands to nothing: `{secret:empty:API_KEY}`.
-pub const EMPTY: &str = "empty:";
 
 /// Escapes braces so that expansion leaves the text unchanged, as for `${i}` in an imported script.
 pub fn escape_braces(text: &str) -> String {
@@ -234,21 +230,7 @@ impl Placeholders<'_> {
                     }
                     "secret" => {
                         (self.secret)(argument.trim_start_matches(UNMASKED)).ok_or_else(|| {
-                            let problem = match argument
-                                .trim_start_matches(UNMASKED)
-                                .split_once('@')
-                            {
-                                None => format!(
-                                    "the variable {} is not set",
-                                    argument.trim_start_matches(UNMASKED)
-                                ),
-                                Some(("", file)) => {
-                                    format!("the secret file {file} cannot be read")
-                                }
-                                Some((name, file)) => format!(
-                                    "the variable {name} is not set in {file} or in the environment"
-                                ),
-                            };
+                            let problem = SecretReference::parse(argument).describe_missing();
                             format!("{problem}; the system description needs it")
                         })?
                     }

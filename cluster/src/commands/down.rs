@@ -78,7 +78,7 @@ pub(super) fn stop(clusters: &Clusters, cluster: &AnyCluster) -> Result<(), Fail
     let supervisor = cluster.supervisor();
     // The chat of an earlier release has no supervisor to ask. Its foreground `up` exits with the nodes.
     let serves = cluster.is_current() || matches!(cluster, AnyCluster::Kept(_));
-    if let Some(supervisor) = supervisor.filter(|_| serves) {
+    if serves && let Some(supervisor) = supervisor {
         let stopped = Connection::open(clusters, cluster, &Interrupt::default())
             .and_then(|mut connection| connection.request(&Request::Stop));
         // A supervisor that closed the connection is stopping for another reason.

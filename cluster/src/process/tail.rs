@@ -182,7 +182,7 @@ impl<Key: Clone + Send + 'static> FileWatcher<Key> {
         let _ = is_done.recv();
     }
 
-    /// From now on, reads the files only in [`FileWatcher::catch_up`], so that a write wakes nobody.
+    /// Removes the inotify watches, so that a write wakes no thread. Only [`FileWatcher::catch_up`] then reads the files.
     pub fn stop_watching(&mut self) {
         self.inotify = None;
         self.request(Request::StopWatching);

@@ -368,9 +368,11 @@ impl Clusters {
             #[serde(default)]
             healers: Vec<Identity>,
         }
+        if cluster.has_stale_pids() {
+            return Ok(Vec::new());
+        }
         let file: Option<Healers> = read_json(&self.cluster_dir(&cluster.name).join(HEALERS_FILE))?;
-        let healers = file.filter(|_| !cluster.has_stale_pids()).into_iter();
-        let healers = healers.flat_map(|file| file.healers);
+        let healers = file.into_iter().flat_map(|file| file.healers);
         Ok(healers
             .filter_map(|healer| Process::find("healer", healer))
             .collect())

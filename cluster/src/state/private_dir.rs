@@ -196,7 +196,7 @@ fn search(path: &Path, own_levels: u32) -> Vec<PathBuf> {
         } else if kind.is_symlink() {
             return Ok(is_secret(&path.read_link()?));
         } else if !kind.is_dir() {
-            // Overlayfs leaves an empty file that nobody may read.
+            // An unreadable file holds no secret if it is empty, as the whiteout of overlayfs is.
             return Ok(kind.is_file()
                 && metadata.len() > 0
                 && has_secret(&File::open(path)?, is_data)?);

@@ -52,7 +52,7 @@ pub enum RunLocation {
 #[derive(Debug, Clone)]
 pub struct RunDir {
     path: PathBuf,
-    /// Where the servers work, if the run is in progress and has secrets.
+    /// The servers' working directory, if the run is in progress and has secrets.
     private: Option<Arc<PrivateDir>>,
 }
 

@@ -221,7 +221,9 @@ impl Simulation {
                 return None;
             }
             self.nodes[node].ending = ExpectedExit::Asked;
-            if !self.nodes[node].paused && deadline_us.is_none_or(|it| self.now_us < it) {
+            if !self.nodes[node].paused
+                && deadline_us.is_none_or(|deadline_us| self.now_us < deadline_us)
+            {
                 if deadline_us.is_none() {
                     self.queue.schedule(self.now_us, SimEvent::Terminate(run));
                     let deadline_us = self.now_us + micros(STOP_TIMEOUT);

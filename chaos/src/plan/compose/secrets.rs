@@ -32,8 +32,8 @@ use crate::plan::error::{Diagnostics, FileId};
 use crate::plan::files::{self, absolute};
 use crate::plan::raw::entries;
 use crate::system::{
-    ClientAccess, EMPTY, MountSource, Overrides, ReadinessProbe, UNMASKED, escape_braces,
-    unescape_braces,
+    ClientAccess, EMPTY, MountSource, Overrides, ReadinessProbe, SecretReference, UNMASKED,
+    escape_braces, unescape_braces,
 };
 
 /// A larger file is not taken for a secret.
@@ -47,16 +47,25 @@ const CONTENT: &str = "content";
 /// The value of `{secret:REFERENCE}` in a description whose directory is `here`. If a variable's file does not define
 /// it, as on another machine, the environment may.
 pub fn resolve_secret(reference: &str, here: &Path) -> Option<String> {
-    if let Some(part) = reference.strip_prefix(EMPTY) {
-        return resolve_secret(part, here).map(|_| String::new());
+    let reference = SecretReference::parse(reference);
+    let mut value = match (reference.variable(), reference.file()) {
+        (name, None) => std::env::var(name).ok()?,
+        ("", Some(file)) => read_secret(&here.join(file))?.trim_end().to_owned(),
+        (name, Some(file)) => {
+            let value = read_variables(file, here).remove(name);
+            value.or_else(|| std::env::var(name).ok())?
+        }
+    };
+    if let Some(number) = reference.word {
+        value = command_words(&value)
+            .into_iter()
+            .nth(number.checked_sub(1)?)?;
     }
-    if let Some((number, whole)) = reference.split_once(':')
-        && let Ok(number) = number.parse::<usize>()
-    {
-        let words = command_words(&resolve_whole(whole, here)?);
-        return words.into_iter().nth(number.checked_sub(1)?);
-    }
-    resolve_whole(reference, here)
+    Some(if reference.is_empty {
+        String::new()
+    } else {
+        value
+    })
 }
 
 fn command_words(value: &str) -> Vec<String> {
@@ -65,7 +74,7 @@ fn command_words(value: &str) -> Vec<String> {
     ["", "\"", "'"]
         .into_iter()
         .find_map(split)
-        .map_or(Vec::new(), |it| it.words)
+        .map_or(Vec::new(), |command| command.words)
 }
 
 /// References to the words of a variable, if a command would not keep its value as it is. A list of options is secret only
@@ -81,22 +90,12 @@ fn word_references(
     };
     let words = (1..=MAX_WORDS).zip(command_words(value));
     let secret = words.filter(|(_, word)| {
-        word != value && (passwords.is_empty() || passwords.iter().any(|it| word.contains(it)))
+        word != value
+            && (passwords.is_empty() || passwords.iter().any(|password| word.contains(password)))
     });
     secret
         .map(|(number, word)| (format!("{number}:{reference}"), word))
         .collect()
-}
-
-fn resolve_whole(reference: &str, here: &Path) -> Option<String> {
-    match reference.split_once('@') {
-        None => std::env::var(reference).ok(),
-        Some(("", file)) => Some(read_secret(&here.join(file))?.trim_end().to_owned()),
-        Some((name, file)) => {
-            let value = read_variables(file, here).remove(name);
-            value.or_else(|| std::env::var(name).ok())
-        }
-    }
 }
 
 /// A pipe could be read only once.
@@ -129,7 +128,8 @@ fn read_variables(source: &str, here: &Path) -> BTreeMap<String, String> {
         return parsed.map(|_| all).unwrap_or_default();
     }
     let lines = text.lines().map(str::trim_start);
-    let pairs = (lines.filter(|it| !it.starts_with('#'))).filter_map(|it| it.split_once('='));
+    let pairs =
+        (lines.filter(|line| !line.starts_with('#'))).filter_map(|line| line.split_once('='));
     pairs
         .map(|(name, value)| (name.into(), value.into()))
         .collect()
@@ -151,12 +151,16 @@ fn file_variables(
     has_raw: bool,
     here: &Path,
 ) -> Vec<(String, String)> {
-    let plain = Vec::from_iter(env_files.iter().map(|it| (it, read_variables(it, here))));
+    let plain = Vec::from_iter(
+        env_files
+            .iter()
+            .map(|file| (file, read_variables(file, here))),
+    );
     let is_default = |name| {
         project
             .scopes
             .values()
-            .any(|it| it.defaults.contains_key(name))
+            .any(|scope| scope.defaults.contains_key(name))
     };
     let defaults = plain
         .iter()
@@ -170,8 +174,8 @@ fn file_variables(
         );
         let others = defaults
             .iter()
-            .filter(|it| *it != file)
-            .map(|it| format!("{file}|{it}"));
+            .filter(|other| *other != file)
+            .map(|other| format!("{file}|{other}"));
         for source in others.chain(has_raw.then(|| format!("{RAW}{file}"))) {
             let differing = read_variables(&source, here)
                 .into_iter()
@@ -255,7 +259,11 @@ impl<'a> Secrets<'a> {
             passwords.any(|it| it.contains(value) && !occurrences(it.as_bytes(), value).is_empty())
         };
         let mut unmasked = candidates.clone();
-        unmasked.extend(candidates.iter().flat_map(|it| word_references(it, false)));
+        unmasked.extend(
+            candidates
+                .iter()
+                .flat_map(|variable| word_references(variable, false)),
+        );
         // Of two sources of one value, a file is likelier to exist at the next run.
         unmasked.sort_by_key(|(reference, _)| !reference.contains('@'));
         candidates.retain(|(reference, value)| {
@@ -264,7 +272,9 @@ impl<'a> Secrets<'a> {
                 || !passwords_in(value).is_empty()
         });
         candidates.extend(Vec::from_iter(
-            candidates.iter().flat_map(|it| word_references(it, true)),
+            candidates
+                .iter()
+                .flat_map(|variable| word_references(variable, true)),
         ));
         for path in used.references.iter().filter_map(|it| it.strip_prefix('@')) {
             let reference = format!("@{}", relative(Path::new(path), here));
@@ -272,7 +282,7 @@ impl<'a> Secrets<'a> {
         }
         let is_in_yaml = |value: &str| {
             yaml.iter()
-                .any(|it| !occurrences(it.as_bytes(), value).is_empty())
+                .any(|text| !occurrences(text.as_bytes(), value).is_empty())
         };
         unmasked.retain(|(_, value)| candidates.iter().all(|(_, password)| password != value));
         let words_before = |text: &str| {
@@ -286,12 +296,9 @@ impl<'a> Secrets<'a> {
         for (id, _, text) in read.files() {
             let scope = file.scopes.get(&id);
             let found = interpolations(text, &|name| scope.unwrap_or(&file.project).variable(name));
-            used_in_env_files.extend(
-                found
-                    .iter()
-                    .filter(|_| scope.is_none())
-                    .map(|it| it.name.clone()),
-            );
+            if scope.is_none() {
+                used_in_env_files.extend(found.iter().map(|place| place.name.clone()));
+            }
             uses.extend(found);
         }
         let configs = nested(&file.root, &["configs"])
@@ -306,39 +313,36 @@ impl<'a> Secrets<'a> {
         }));
         // A value that is referenced as a whole hides the passwords and the inherited variables in it.
         let parts_of = |reference: &str, value: &str, is_password: bool| {
-            let is_inherited = |it: &(String, String)| {
+            let is_inherited = |(name, part): &(String, String)| {
                 reference.contains('@')
-                    && used_in_env_files.contains(&it.0)
-                    && !it.1.is_empty()
-                    && value.contains(&it.1)
+                    && used_in_env_files.contains(name)
+                    && !part.is_empty()
+                    && value.contains(part)
             };
-            let is_masked = |it: &str| {
-                !is_password && !occurrences(value.as_bytes(), it).is_empty() && !is_in_yaml(it)
+            let is_masked = |part: &str| {
+                !is_password && !occurrences(value.as_bytes(), part).is_empty() && !is_in_yaml(part)
             };
             let passwords = candidates
                 .iter()
-                .filter(|it| is_inherited(it) || is_masked(&it.1));
-            let passwords = passwords.map(|it| format!("{{secret:{EMPTY}{}}}", it.0));
-            let others = unmasked.iter().filter(|it| is_inherited(it));
+                .filter(|variable| is_inherited(variable) || is_masked(&variable.1));
+            let passwords = passwords.map(|(part, _)| format!("{{secret:{EMPTY}{part}}}"));
+            let others = unmasked.iter().filter(|variable| is_inherited(variable));
             passwords
-                .chain(others.map(|it| format!("{{secret:{UNMASKED}{EMPTY}{}}}", it.0)))
+                .chain(others.map(|(part, _)| format!("{{secret:{UNMASKED}{EMPTY}{part}}}")))
                 .collect()
         };
         let all = candidates
             .iter()
-            .map(|it| (it, true))
-            .chain(unmasked.iter().map(|it| (it, false)));
+            .map(|variable| (variable, true))
+            .chain(unmasked.iter().map(|variable| (variable, false)));
         let all =
             all.filter(|((name, value), _)| !name.contains(['{', '}']) && !value.trim().is_empty());
         let mut all = Vec::from_iter(all.map(|((reference, value), is_password)| {
-            let name = variable_of(reference)
-                .rsplit(':')
-                .next()
-                .unwrap_or_default();
-            let uses = uses.iter().filter(|it| it.name == name);
-            let after = uses.clone().map(|it| it.after.to_owned());
+            let name = variable_of(reference);
+            let uses = uses.iter().filter(|place| place.name == name);
+            let after = uses.clone().map(|place| place.after.to_owned());
             let affixes = uses
-                .map(|it| it.affixes.clone())
+                .map(|place| place.affixes.clone())
                 .chain([Default::default()]);
             Secret {
                 reference: reference.clone(),
@@ -475,19 +479,19 @@ impl Secret {
         format!("{{secret:{prefix}{}}}{}", self.reference, self.parts)
     }
 
-    /// Where `text` has the value, as a word or between the affixes of one of its uses.
+    /// The ranges of `text` that equal the value, as a word or between the affixes of one of its uses.
     fn places(&self, text: &str) -> Vec<Range<usize>> {
         let places = self.affixes.iter().flat_map(|(prefix, suffix)| {
             let word = format!("{prefix}{}{suffix}", self.value);
             let all = occurrences(text.as_bytes(), &word).into_iter();
-            all.map(|it| it.start + prefix.len()..it.end - suffix.len())
+            all.map(|range| range.start + prefix.len()..range.end - suffix.len())
         });
         places.collect()
     }
 }
 
 fn variable_of(reference: &str) -> &str {
-    reference.split('@').next().unwrap_or(reference)
+    SecretReference::parse(reference).variable()
 }
 
 /// Whether a word between these texts would be taken for a password.

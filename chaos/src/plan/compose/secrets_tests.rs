@@ -44,7 +44,7 @@ fn secrets_are_found_in_configurations_and_split_commands() {
     let saved = serde_json::to_string(&system).expect("JSON");
     assert!(!saved.contains("hidden"), "{saved}");
     let mut passwords = crate::passwords::Passwords::new();
-    passwords.add(&system, &|it| resolve_secret(it, here));
+    passwords.add(&system, &|reference| resolve_secret(reference, here));
     let masked = passwords.mask("hidden1 hidden2 hidden3 hidden4 hidden5 hidden6 example");
     assert_eq!(masked, "******* ".repeat(6) + "example");
 }
@@ -88,7 +88,7 @@ configs: {c: {content: 'license ${LICENSE}'}}";
     let values = ["RENAMED", "ZONE", "MODE", "LOG"].map(|name| short(&spec.env[name]));
     assert_eq!(values, ["x-{LICENSE}", "UTC", "info", "{LEVEL}"]);
     let mut passwords = crate::passwords::Passwords::new();
-    passwords.add(&system, &|it| resolve_secret(it, here));
+    passwords.add(&system, &|reference| resolve_secret(reference, here));
     assert_eq!(
         passwords.mask("3 info hidden4 literal"),
         "3 info hidden4 *******"
@@ -134,7 +134,9 @@ fn secrets_become_references_to_their_sources() {
         ["postgres", "{secret:unmasked:LEVEL@.env}"]
     );
     let references = Sources::of(&system).references;
-    let values = references.iter().filter_map(|it| resolve_secret(it, here));
+    let values = references
+        .iter()
+        .filter_map(|reference| resolve_secret(reference, here));
     assert_eq!(
         Vec::from_iter(values).join(","),
         "hidden-5,hidden{1},hidden3 three,hidden4$four,postgres,hidden-2"
@@ -198,7 +200,7 @@ configs: {c: {environment: LICENSE}}";
     assert_eq!(expand(&spec.env["HOOK"]), "https://h/T1/zq-hook");
     assert_eq!(expand(&spec.env["LINE"]), "zq-head-zq-api-key-zq-tail");
     let mut passwords = crate::passwords::Passwords::new();
-    passwords.add(&system, &|it| resolve_secret(it, here));
+    passwords.add(&system, &|reference| resolve_secret(reference, here));
     assert_eq!(passwords.mask("zq-head zq-api-key"), "zq-head **********");
     let overridden = |it: &str| (it == "API_KEY").then(|| "another-key".to_owned());
     passwords.add(&system, &overridden);

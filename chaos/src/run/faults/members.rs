@@ -57,7 +57,7 @@ impl Run<'_> {
         let pending = PendingReconfig {
             line,
             tracked: 0,
-            starting: cause.task.filter(|_| is_starting),
+            starting: if is_starting { cause.task } else { None },
         };
         self.faults.reconfigs.insert(server, pending);
     }

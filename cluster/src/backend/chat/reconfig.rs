@@ -34,7 +34,7 @@ pub(super) struct PendingChange {
     kind: MembersChange,
     server: ServerId,
     stage: Stage,
-    /// What it has done so far.
+    /// The changes of nodes that the completed stages have made.
     pub changes: Vec<NodeChange>,
 }
 

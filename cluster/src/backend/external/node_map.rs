@@ -358,8 +358,8 @@ impl NodeMap {
     /// # Errors
     /// A variable that it needs is not set.
     pub fn fill(&self, text: &str, node: &str, share: ProcessShare) -> Result<String, ExpandError> {
-        let filled = self.fill_with(text, node, share, &|it| {
-            redact::secret(it, &self.description)
+        let filled = self.fill_with(text, node, share, &|reference| {
+            redact::secret(reference, &self.description)
         });
         filled.map_err(|error| {
             match Vec::from_iter(redact::missing_references(&self.description)) {

@@ -66,7 +66,7 @@ pub(super) fn from_records(
             }
             if *change == MembersChange::Add {
                 names.assign(server);
-                removed.retain(|it| *it != server);
+                removed.retain(|gone| *gone != server);
             } else if *change == MembersChange::Remove {
                 removed.push(server);
             }
@@ -74,7 +74,7 @@ pub(super) fn from_records(
         // A removal is recorded at its start, and its server runs until it ends. A plan cannot target that server.
         let is_member = |node: &&String| {
             matches!(effect, FaultEffect::Members(MembersChange::Remove))
-                || !removed.iter().any(|it| *it == name::server_of(node))
+                || !removed.iter().any(|gone| *gone == name::server_of(node))
         };
         let later = &records[index + 1..];
         let done = |ends_us, item| ExportedFault {

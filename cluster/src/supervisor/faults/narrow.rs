@@ -103,7 +103,7 @@ fn remaining_rules(rules: &[Rule], healed: &[String], isolated: &[&str]) -> Vec<
     rules.iter().filter(stays).cloned().collect()
 }
 
-/// What remains of a partly healed fault, as a new injection with the same ID, so that `plan export` replays it.
+/// The remainder of a partly healed fault, recorded as a new injection with the same ID so that `plan export` replays it.
 fn remainder(fault: &ManualFault, healed: &[String]) -> Option<FaultRecord> {
     let mut record = fault.record.clone()?;
     if let FaultRecord::Break {

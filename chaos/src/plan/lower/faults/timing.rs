@@ -103,9 +103,12 @@ impl Lowering {
             let more = remaining.as_micros().checked_div(every?.as_micros())?;
             Some(more as u64 + 1)
         };
-        let times = times
-            .or_else(|| fitting().filter(|_| raw.times.is_none()))
-            .unwrap_or(1);
+        let times = if raw.times.is_some() {
+            times
+        } else {
+            fitting()
+        }
+        .unwrap_or(1);
         if let Some(entry) = raw.every
             && times > MAX_TIMES
         {
