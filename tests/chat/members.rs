@@ -338,6 +338,20 @@ fn a_heal_restarts_the_server_that_a_membership_change_waits_for() {
     workdir.run(&["plan", "export"]).expect_code(0);
 }
 
+#[apply(fast!)]
+fn faults_on_a_removed_server_are_refused_as_such() {
+    let workdir = workdir();
+    LiveCluster::up(&workdir, "chat.yaml");
+    workdir.run(&["remove", "s1"]).expect_code(0);
+    for command in [&["kill", "s1"][..], &["duplicate", "s1 <-> rest"]] {
+        let refused = workdir.run(command);
+        let reason = &refused.expect_code(2).stderr;
+        assert!(reason.contains("s1 was removed"), "{reason}");
+    }
+    workdir.run(&["isolate", "s2"]).expect_code(0);
+    workdir.run(&["down"]).expect_code(0);
+}
+
 #[apply(slow!)]
 fn invalid_membership_changes_fail_with_a_hint() {
     let workdir = workdir();

@@ -245,11 +245,7 @@ pub(super) fn restrict_to_own_nodes(
     if let ResolvedTarget::Nodes(nodes) = &resolved
         && let Some(foreign) = nodes.iter().find(|node| !session.has_node(node))
     {
-        if foreign.parse::<ServerId>().is_ok() {
-            return Err(Failure::Usage(format!(
-                "{foreign} was removed from this cluster; `paxosctl members` lists the members"
-            )));
-        }
+        require_member(session, foreign)?;
         let groups = shell_quote(&format!("{} | servers", name::quote_if_needed(foreign)));
         return Err(Failure::Usage(format!(
             "{foreign} is a chat client that this cluster did not start; it can only be partitioned: paxosctl partition {groups}"
@@ -259,9 +255,22 @@ pub(super) fn restrict_to_own_nodes(
 }
 
 /// # Errors
-/// A rule could only be enforced by a chat client, which does not accept link rules. A cut is applied at both ends, and
+/// The node is a server that was removed.
+fn require_member(session: &ClusterHandle, node: &str) -> Result<(), Failure> {
+    if node.parse::<ServerId>().is_ok() && !session.has_node(node) {
+        return Err(Failure::Usage(format!(
+            "{node} was removed from this cluster; `paxosctl members` lists the members"
+        )));
+    }
+    Ok(())
+}
+
+/// # Errors
+/// A rule names a removed server, or could only be enforced by a chat client, which does not accept link rules. A cut is applied at both ends, and
 /// one end is enough.
 fn check_enforceable(session: &ClusterHandle, rules: &[Rule]) -> Result<(), Failure> {
+    let mut ends = rules.iter().flat_map(|rule| [&rule.from, &rule.to]);
+    ends.try_for_each(|node| require_member(session, node))?;
     let acts_at_ours = |rule: &Rule| match rule.on {
         Side::Send => session.has_node(&rule.from),
         Side::Receive => session.has_node(&rule.to),
