@@ -7,8 +7,6 @@ use serde::{Deserialize, Serialize};
 
 pub use paxosctl_tables::ServerId;
 
-#[doc(hidden)]
-pub use crate::compat::ids::*;
 
 /// One client session, unique for the life of the cluster. A client process that restarts is a new
 /// session. Together with a sequence number it makes a retry idempotent.

@@ -11,7 +11,6 @@
 mod arbitrary;
 pub mod balancer;
 pub mod client;
-mod compat;
 pub mod event;
 pub mod host_faults;
 pub mod ids;
@@ -27,5 +26,3 @@ pub mod wire;
 
 pub use paxosctl_text as text;
 
-#[doc(hidden)]
-pub use crate::compat::root::*;

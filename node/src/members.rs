@@ -11,8 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::ServerId;
 
-#[doc(hidden)]
-pub use crate::compat::members::*;
 
 /// One version of the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

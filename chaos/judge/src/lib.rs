@@ -3,7 +3,6 @@
 
 mod clip;
 mod compact_sort;
-mod compat;
 mod format;
 mod int_map;
 pub mod interner;
@@ -15,5 +14,3 @@ pub mod workloads;
 pub use compact_sort::OrderBy;
 pub use int_map::IntMap;
 
-#[doc(hidden)]
-pub use crate::compat::root::*;

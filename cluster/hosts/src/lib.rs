@@ -2,7 +2,6 @@
 #![warn(missing_docs)]
 
 mod cluster;
-mod compat;
 mod detect_container;
 mod disk;
 mod error;
@@ -53,5 +52,3 @@ pub mod internal {
     pub use crate::net::network::{address_of, set_directory, take_lookup_hits};
 }
 
-#[doc(hidden)]
-pub use crate::compat::root::*;

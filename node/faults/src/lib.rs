@@ -5,7 +5,6 @@
 
 #![warn(missing_docs)]
 
-mod compat;
 pub mod fnv;
 mod hold;
 pub mod host;
@@ -27,5 +26,3 @@ pub mod internal {
     pub use crate::link::delay_queue::HoldQueue;
 }
 
-#[doc(hidden)]
-pub use crate::compat::root::*;

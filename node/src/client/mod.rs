@@ -36,8 +36,6 @@ use crate::ids::{ClientId, ServerId, Slot};
 use crate::value::Command;
 use crate::wire::{ClientInfo, ClientMessage};
 
-#[doc(hidden)]
-pub use crate::compat::client::*;
 
 /// Startup configuration of a session.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -52,5 +52,3 @@ pub use replica::Replica;
 pub use sessions::{MessageStatus, Sessions};
 pub use voter_config::VoterConfig;
 
-#[doc(hidden)]
-pub use crate::compat::paxos::*;

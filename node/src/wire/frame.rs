@@ -18,8 +18,6 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-#[doc(hidden)]
-pub use crate::compat::wire_frame::*;
 
 /// Both ends of a connection must speak the same version.
 pub const PROTOCOL_VERSION: u16 = 3;

@@ -15,5 +15,3 @@ pub use message::{
 };
 pub use secret::{AuthenticatedHello, ClusterKey, HandshakeContext, Nonce, Secret};
 
-#[doc(hidden)]
-pub use crate::compat::wire::*;

@@ -4,7 +4,6 @@
 //! [`sanitize()`] and [`truncate`] make text safe to print, and [`count`], [`time`] and similar functions format quantities and
 //! durations.
 
-mod compat;
 mod decode;
 mod numbers;
 mod sanitize;
@@ -13,5 +12,3 @@ pub use decode::{DecodeError, decode};
 pub use numbers::{count, grouped, lines, percent, time, timestamp};
 pub use sanitize::{escape_ci_commands, is_unsafe_char, message, sanitize, truncate};
 
-#[doc(hidden)]
-pub use crate::compat::root::*;

@@ -36,5 +36,3 @@ pub(crate) use scc::{Digraph, components};
 pub use validate_response::{MISMATCH_PREFIX, answer};
 pub use version_order::Assumed;
 
-#[doc(hidden)]
-pub use crate::compat::txn::*;

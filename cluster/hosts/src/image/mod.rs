@@ -39,8 +39,6 @@ pub use error::{ImageError, ImageErrorKind};
 pub use source::Source;
 pub use stream::digest_of;
 
-#[doc(hidden)]
-pub use crate::compat::image::*;
 
 /// Progress of fetching an image. A cached image reports none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -20,5 +20,3 @@ pub use ports::{PacketPorts, PortRange, PortRangeError};
 pub use table::{Distribution, LinkFault, LinkRules, Rule, Side};
 pub use validate::{LinkRulesError, MAX_DELAY};
 
-#[doc(hidden)]
-pub use crate::compat::link::*;
