@@ -3,7 +3,7 @@
 use std::io::{self, Read, Write};
 use std::ops::Deref;
 
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use crate::chat::{self, check::DiskLog};
 use crate::external;

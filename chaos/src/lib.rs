@@ -35,4 +35,4 @@ mod units;
 pub mod wilson;
 pub mod workload;
 
-pub use paxosctl_tables::fnv;
+pub use paxosctl_faults::fnv;

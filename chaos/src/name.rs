@@ -11,9 +11,9 @@
 
 use std::borrow::Cow;
 
+pub use paxosctl_faults::name::client_dir_name;
+use paxosctl_faults::name::dir_name;
 use paxosctl_node::value::Command;
-pub use paxosctl_tables::name::client_dir_name;
-use paxosctl_tables::name::dir_name;
 use paxosctl_text::truncate;
 use thiserror::Error;
 use unicode_normalization::char::is_combining_mark;

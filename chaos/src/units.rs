@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
+use paxosctl_faults::host::{ClockRate, FURTHEST_JUMP, RATES_PERMILLE};
+use paxosctl_faults::link::MessageKind;
 use paxosctl_node::net_faults::{Mode, ModeError};
-use paxosctl_tables::host::{ClockRate, FURTHEST_JUMP, RATES_PERMILLE};
-use paxosctl_tables::link::MessageKind;
 
 /// A parse error, with its span in the input.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Command-line arguments, parsed with clap. [`crate::program::commands::execute`] runs the command.
+//! Command-line arguments, parsed with clap. [`crate::commands::execute`] runs the command.
 
 mod bench;
 mod check;
@@ -56,8 +56,8 @@ use std::path::PathBuf;
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 
-use crate::program::clients::operate::OperateArgs;
-use crate::program::clients::{ServeArgs, SpeakCommand};
+use crate::clients::operate::OperateArgs;
+use crate::clients::{ServeArgs, SpeakCommand};
 
 const VERSION: &str = if cfg!(debug_assertions) {
     concat!(env!("CARGO_PKG_VERSION"), " (debug build)")
@@ -203,7 +203,7 @@ pub enum CliCommand {
         subcommand,
         subcommand_value_name = "PROTOCOL",
         subcommand_help_heading = "Protocols",
-        after_long_help = crate::program::clients::EXAMPLE
+        after_long_help = crate::clients::EXAMPLE
     )]
     Speak(SpeakCommand),
     /// Run an operator action of a built-in system (used by their descriptions)

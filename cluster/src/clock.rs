@@ -4,7 +4,7 @@ use paxosctl_engine::under_test::ExecutionMode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The machine's monotonic clock, with which nodes timestamp their events.
-pub use paxosctl_tables::monotonic;
+pub use paxosctl_faults::monotonic;
 
 /// The current UTC time as a directory name: `20260131T235959Z`.
 pub fn utc_stamp() -> String {

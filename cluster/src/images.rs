@@ -12,9 +12,9 @@ use indicatif::{DecimalBytes, ProgressBar, ProgressStyle};
 use paxosctl_hosts::image::{Cache, Image, ImageError, ImageErrorKind, Progress, Source};
 use paxosctl_text::sanitize;
 
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{Stream, in_ci, note};
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::output::{Stream, in_ci, note};
 
 /// Interval for redrawing the bar and checking for Ctrl-C while there is no progress.
 const TICK: Duration = Duration::from_millis(100);

@@ -12,7 +12,7 @@ use std::thread;
 use nix::sys::signal::{self as signals, SigHandler, SigSet};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::program::exit::Failure;
+use crate::exit::Failure;
 
 /// Shared flag with the signal that requested a stop, if any.
 #[derive(Debug, Clone, Default)]

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use paxosctl_engine::name;
 use paxosctl_engine::under_test;
 
-use paxosctl_tables::link::LinkHits;
+use paxosctl_faults::link::LinkHits;
 
 /// The counts already reported, by rule and directed link.
 #[derive(Debug, Default)]

@@ -7,15 +7,15 @@ use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::{Slot, format_servers};
 use paxosctl_node::io::ServerAddresses;
 use paxosctl_node::members::{self, Members, MembershipChange, Voter};
 use paxosctl_node::paxos::Quorum;
 use paxosctl_node::wire::{ClusterKey, MembersStatus, ServerStatus};
-use paxosctl_tables::ServerId;
 
-use crate::program::process::NodeHosts;
-use crate::program::status_client::{ObserverError, StatusClient};
+use crate::process::NodeHosts;
+use crate::status_client::{ObserverError, StatusClient};
 
 /// Timeout for each response of a server.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);

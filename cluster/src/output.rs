@@ -6,7 +6,7 @@ use comfy_table::{ContentArrangement, Table, presets};
 
 use paxosctl_text::escape_ci_commands;
 
-use crate::program::exit::Failure;
+use crate::exit::Failure;
 
 /// Writes data to stdout.
 ///

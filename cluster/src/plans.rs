@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use paxosctl_engine::plan::{self, Plan, PlanErrors};
 use paxosctl_engine::system::builtin;
 
-use crate::program::output::note;
+use crate::output::note;
 use suggestions::{Suggestion, suggest};
 
 /// A plan from `plans/`, embedded in the binary.
@@ -235,7 +235,7 @@ pub fn unknown_plan_hint(arg: &Path) -> String {
 /// Warns, even without progress output, if a plan may test another checkout than the user expects.
 pub fn warn_about_checkout(plan: &Plan) {
     if let Some(lint) = paxosctl_engine::plan::checkout_lint(plan) {
-        crate::program::output::note(&paxosctl_text::sanitize(&format!(
+        crate::output::note(&paxosctl_text::sanitize(&format!(
             "warning: {}; {}",
             lint.message, lint.help
         )));

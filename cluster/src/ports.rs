@@ -8,12 +8,12 @@ use std::ops::RangeInclusive;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{self as unix, UnixDatagram};
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::io::ServerAddresses;
-use paxosctl_tables::ServerId;
 use rand::{Rng, RngExt};
 
-use crate::program::exit::Failure;
-use crate::program::process::NodeHosts;
+use crate::exit::Failure;
+use crate::process::NodeHosts;
 
 /// Lower ports are left to well-known services.
 const MIN_PORT: u16 = 10_000;

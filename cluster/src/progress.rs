@@ -15,8 +15,8 @@ use paxosctl_engine::under_test::{
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::program::cli::ProgressKind;
-use crate::program::output::{Stream, in_ci, note};
+use crate::cli::ProgressKind;
+use crate::output::{Stream, in_ci, note};
 
 /// The progress display shared by all runs.
 pub struct ProgressBoard {

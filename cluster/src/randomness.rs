@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use crate::program::exit::Failure;
+use crate::exit::Failure;
 
 const SOURCE: &str = "/dev/urandom";
 

@@ -15,8 +15,8 @@ use paxosctl_engine::passwords::{Matches, Passwords, literal_passwords, overwrit
 use paxosctl_engine::plan::{Plan, resolve_secret};
 use paxosctl_engine::system::{Description, SecretReference, UNMASKED};
 
-use crate::program::output::note;
-use crate::program::sync_util::lock;
+use crate::output::note;
+use crate::sync_util::lock;
 
 static PASSWORDS: RwLock<Passwords> = RwLock::new(Passwords::new());
 /// The passwords that no plan has literally, which a saved directory must not hold.

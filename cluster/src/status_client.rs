@@ -7,6 +7,8 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
+use paxosctl_faults::ServerId;
+use paxosctl_faults::link::MessageKind;
 use paxosctl_node::ids::{ClientId, Slot};
 use paxosctl_node::io::address_text;
 use paxosctl_node::members::MembershipChange;
@@ -16,12 +18,10 @@ use paxosctl_node::wire::{
     ClientMessage, ClusterKey, FrameDecoder, FrameError, Hello, HelloResponse, MembersStatus,
     PEER_LIMIT_BYTES, Role, ServerMessage, ServerStatus,
 };
-use paxosctl_tables::ServerId;
-use paxosctl_tables::link::MessageKind;
 use serde::de::DeserializeOwned;
 
-use crate::program::process::NodeHosts;
-use crate::program::randomness::random_bytes;
+use crate::process::NodeHosts;
+use crate::randomness::random_bytes;
 
 /// The node name that paxosctl uses in the handshake.
 const NAME: &str = "paxosctl";

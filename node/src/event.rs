@@ -7,7 +7,7 @@
 //! before it responds; a leader records whose promises it counted before it proposes; and every run of a server begins
 //! with the state recovered from its disk.
 
-use paxosctl_tables::link::LinkCount;
+use paxosctl_faults::link::LinkCount;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{Ballot, ClientId, ServerId, Slot};
@@ -95,7 +95,7 @@ pub enum Event {
         generation: u64,
         before_us: i64,
         after_us: i64,
-        #[serde(with = "paxosctl_tables::host::permille")]
+        #[serde(with = "paxosctl_faults::host::permille")]
         rate_permille: u32,
     },
     /// The WAL was corrupt at this offset. It was set aside, and the server starts an empty one.

@@ -5,8 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-pub use paxosctl_tables::ServerId;
-
+pub use paxosctl_faults::ServerId;
 
 /// One client session, unique for the life of the cluster. A client process that restarts is a new
 /// session. Together with a sequence number it makes a retry idempotent.

@@ -23,6 +23,3 @@ pub mod server;
 pub mod value;
 pub mod wal;
 pub mod wire;
-
-pub use paxosctl_text as text;
-

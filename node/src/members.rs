@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::ServerId;
 
-
 /// One version of the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Members {

@@ -8,7 +8,6 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::str::FromStr;
 
-
 /// Whether this build can have planted bugs: a debug build.
 pub const AVAILABLE: bool = cfg!(debug_assertions);
 

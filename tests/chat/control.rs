@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use nix::sys::signal::kill as send_signal;
 use nix::unistd::Pid;
-use paxosctl::backend::chat::{ChatBackend, ClusterSpec};
-use paxosctl::interrupt::Interrupt;
-use paxosctl::process::Runtime;
+use paxosctl::internal::Interrupt;
+use paxosctl::internal::Runtime;
+use paxosctl::internal::{ChatBackend, ClusterSpec};
 use paxosctl_engine::fault::DiskDamage;
 use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation, Op};
 use paxosctl_node::io::RELOAD_SIGNAL;

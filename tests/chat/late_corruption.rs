@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use paxosctl::status_client::{ObserverError, StatusClient};
+use paxosctl::internal::{ObserverError, StatusClient};
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::{Ballot, Slot};
 use paxosctl_node::io::RealDisk;
 use paxosctl_node::value::Value;
 use paxosctl_node::wal::{Identity, Log, LogLimits, Record};
 use paxosctl_node::wire::ClusterKey;
-use paxosctl_tables::ServerId;
 
 use crate::support::{Workdir, corrupt_segment, wait_for_exit, wait_until};
 

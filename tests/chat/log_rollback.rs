@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::ChildStdin;
 use std::sync::Arc;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::io::RealDisk;
 use paxosctl_node::value::Value;
 use paxosctl_node::wal::{Log, RecoveredLog};
-use paxosctl_tables::ServerId;
 
 use crate::support::live_cluster::{LiveCluster, count_events, send_message};
 use crate::support::{Workdir, wait_for_exit, wait_until};

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use paxosctl_engine::plan::{Arrivals, Load, Mix};
 use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation, Op};
+use paxosctl_faults::link::{LinkFault, Rule, Side};
 use paxosctl_node::event::Event;
-use paxosctl_tables::link::{LinkFault, Rule, Side};
 
 use crate::support::stub_cluster::{
     ObservationQueue, apply, kill, names, node_pid, noop, pause, restart, start,

@@ -7,6 +7,7 @@ use std::net::{TcpListener, TcpStream};
 use std::thread;
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::{ClientId, Slot};
 use paxosctl_node::paxos::Sessions;
 use paxosctl_node::value::{Command, Value};
@@ -14,7 +15,6 @@ use paxosctl_node::wire::frame::FrameDecoder;
 use paxosctl_node::wire::{
     AuthenticatedHello, ClientMessage, HandshakeContext, Hello, HelloResponse, Role, Secret,
 };
-use paxosctl_tables::ServerId;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

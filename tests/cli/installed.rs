@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::CommandFactory;
-use paxosctl::cli::Cli;
-use paxosctl::plans::BUILT_IN;
+use paxosctl::internal::BUILT_IN;
+use paxosctl::internal::Cli;
 
 use crate::support::{Workdir, assert_no_processes};
 
@@ -246,7 +246,7 @@ fn a_crate_includes_only_files_of_its_own() {
     let root = fs::canonicalize(root()).expect("the repository");
     // A nested crate comes before the crate that contains it.
     let crates = [
-        "node/text",
+        "chaos/text",
         "node/faults",
         "node",
         "chaos/judge",
@@ -262,7 +262,7 @@ fn a_crate_includes_only_files_of_its_own() {
     };
     let mut count = 0;
     for dir in [
-        "node/text/src",
+        "chaos/text/src",
         "node/faults/src",
         "node/src",
         "chaos/judge/src",

@@ -17,7 +17,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use client::ClientProcess;
-use paxosctl::clients::jsonl::Outcome;
+use paxosctl::internal::jsonl::Outcome;
 use serde_json::{Value, json};
 
 use crate::support::{Workdir, wait_until};

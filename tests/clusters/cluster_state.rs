@@ -7,8 +7,8 @@ use std::process::{Child, Command, Stdio};
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use paxosctl::process::Identity;
-use paxosctl::state::Clusters;
+use paxosctl::internal::Clusters;
+use paxosctl::internal::Identity;
 use serde_json::{Value, json};
 
 use crate::support::{Workdir, wait_until};

@@ -8,7 +8,7 @@ use std::fs;
 use std::thread;
 use std::time::Duration;
 
-use paxosctl::process::Identity;
+use paxosctl::internal::Identity;
 use paxosctl_engine::fault::KINDS;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};

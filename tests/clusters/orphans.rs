@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
-use paxosctl::process::{Identity, die_with_parent};
+use paxosctl::internal::{Identity, die_with_parent};
 
 use crate::harness::ROLE_FLAG;
 use crate::support::{Workdir, wait_until};

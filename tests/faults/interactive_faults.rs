@@ -9,7 +9,7 @@ use std::process::{Child, Stdio};
 use nix::fcntl::{Flock, FlockArg};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use paxosctl::interrupt::hangup_is_ignored;
+use paxosctl::internal::hangup_is_ignored;
 use serde_json::Value;
 
 use crate::support::{Workdir, spawn_until_stderr, wait_for_exit, wait_until};

@@ -4,9 +4,9 @@ mod stores;
 
 use std::fs;
 
+use paxosctl_faults::host::{HostFault, HostFaults, UnsyncedPolicy};
+use paxosctl_faults::internal::{IoFault, ServerFault, ServerRule};
 use paxosctl_hosts::internal::set_disk_rules;
-use paxosctl_tables::host::{HostFault, HostFaults, UnsyncedPolicy};
-use paxosctl_tables::internal::{IoFault, ServerFault, ServerRule};
 use serde_json::json;
 
 use crate::harness::{Need, require};

@@ -20,7 +20,7 @@ use nix::fcntl::{
 use nix::libc;
 use nix::unistd::{Whence, linkat, lseek64};
 use paxosctl_engine::fault::{LogRegion, UnsyncedPolicy};
-use paxosctl_tables::host::{HostFault, HostFaultRule, HostFaults as Table};
+use paxosctl_faults::host::{HostFault, HostFaultRule, HostFaults as Table};
 
 use crate::harness::{Need, ROLE_FLAG, require, unavailable};
 use crate::support::disk_host::DiskHost;

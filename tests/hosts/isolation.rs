@@ -14,9 +14,9 @@ use nix::sys::socket::{
 };
 use nix::sys::time::{TimeVal, TimeValLike};
 use nix::unistd::Pid;
-use paxosctl::process::ProcStat;
+use paxosctl::internal::ProcStat;
+use paxosctl_faults::link::LinkRules;
 use paxosctl_hosts::{HostError, LinkFault};
-use paxosctl_tables::link::LinkRules;
 
 use crate::harness::{Need, require};
 use crate::support::hosts::{

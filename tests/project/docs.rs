@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::CommandFactory;
-use paxosctl::cli::Cli;
+use paxosctl::internal::Cli;
 
 use crate::harness::{Kind, Need, Test, Tests, require};
 use crate::support::{Workdir, assert_no_processes, wait_for_exit};

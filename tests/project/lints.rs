@@ -63,16 +63,16 @@ fn assert_none(offences: &[String], rule: &str) {
 
 /// Every crate, with the workspace crates that it may depend on.
 const CRATES: [(&str, &[&str]); 8] = [
-    ("node/text", &[]),
-    ("node/faults", &["text"]),
-    ("node", &["text", "tables"]),
+    ("chaos/text", &[]),
+    ("node/faults", &[]),
+    ("node", &["faults"]),
     ("chaos/judge", &["text"]),
-    ("chaos", &["text", "tables", "node", "judge"]),
+    ("chaos", &["text", "faults", "node", "judge"]),
     ("cluster/sim", &[]),
-    ("cluster/hosts", &["text", "tables", "sim"]),
+    ("cluster/hosts", &["text", "faults", "sim"]),
     (
         "cluster",
-        &["text", "tables", "node", "judge", "engine", "hosts", "sim"],
+        &["text", "faults", "node", "judge", "engine", "hosts", "sim"],
     ),
 ];
 
@@ -149,10 +149,10 @@ fn state_machines_do_no_io() {
 /// The generic harness imports shared types from their own crates, not through the chat's.
 #[apply(fast!)]
 fn shared_types_are_not_imported_through_the_chat() {
-    let detours = ["paxosctl_node::text", "paxosctl_node::ids::ServerId"];
+    let detours = ["paxosctl_node::ids::ServerId"];
     assert_none(
         &offences(&without_tests("chaos/src"), &detours),
-        "import them from paxosctl_text and paxosctl_tables",
+        "import it from paxosctl_faults",
     );
 }
 
@@ -340,12 +340,10 @@ fn module_rank(module: &str) -> usize {
     rank.unwrap_or_else(|| panic!("{module} has no place in the order of modules"))
 }
 
-/// The sources below a directory, without tests, the facade and the codecs. A codec and its type refer to each other.
+/// The sources below a directory, without tests and the codecs. A codec and its type refer to each other.
 fn without_tests(dir: &str) -> Vec<(String, String)> {
     let mut files = sources(dir);
-    files.retain(|(path, _)| {
-        !path.contains("tests") && !path.contains("/src/compat") && !path.contains("/src/stored")
-    });
+    files.retain(|(path, _)| !path.contains("tests") && !path.contains("/src/stored"));
     // Cut off the inline test module, which comes last.
     for (_, text) in &mut files {
         text.truncate(text.find("#[cfg(test)]\nmod ").unwrap_or(text.len()));
@@ -384,7 +382,6 @@ fn module_dependencies(krate: &str) -> BTreeMap<String, BTreeSet<String>> {
             .replace("hosts/src/sandbox/", "hosts/src/")
             .replace("hosts/src/net/", "hosts/src/");
         let text = text
-            .replace("crate::program::", "crate::")
             .replace("crate::sandbox::", "crate::")
             .replace("crate::net::", "crate::");
         let path = path

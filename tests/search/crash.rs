@@ -11,11 +11,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use paxosctl_engine::system::BuiltIn;
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::io::RealDisk;
 use paxosctl_node::value::{Command, Value};
 use paxosctl_node::wal::{Identity, Log, LogLimits, Record};
-use paxosctl_tables::ServerId;
 use serde_json::{Value as Json, json};
 
 use crate::harness::{Need, ROLE_FLAG, require};

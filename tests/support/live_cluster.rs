@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use paxosctl::state::read_secret;
+use paxosctl::internal::read_secret;
 use paxosctl_node::ids::Slot;
 use paxosctl_node::value::Value as Chosen;
 use paxosctl_node::wire::frame::{self, FrameDecoder};

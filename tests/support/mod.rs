@@ -26,7 +26,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use paxosctl::state::Clusters;
+use paxosctl::internal::Clusters;
 use paxosctl_hosts::process::Identity;
 
 use crate::harness::find_program;

@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::path::PathBuf;
 
-use paxosctl::backend::chat::{ChatBackend, ClusterSpec, StartError};
-use paxosctl::interrupt::Interrupt;
-use paxosctl::process::Runtime;
+use paxosctl::internal::Interrupt;
+use paxosctl::internal::Runtime;
+use paxosctl::internal::{ChatBackend, ClusterSpec, StartError};
 use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation};
 
 use super::{TEST_TIMEOUT, Workdir};

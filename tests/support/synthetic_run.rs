@@ -9,11 +9,11 @@ use paxosctl_engine::history::{
 };
 use paxosctl_engine::plan;
 use paxosctl_engine::under_test::{Action, LogSource, NodeChange};
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::value::{Command, Value};
 use paxosctl_node::wire::LinkCount;
-use paxosctl_tables::ServerId;
 
 use super::Workdir;
 

@@ -13,7 +13,7 @@ mod simulated_plans;
 use std::fs;
 use std::path::Path;
 
-use paxosctl::plans::{BUILT_IN, BuiltIn};
+use paxosctl::internal::{BUILT_IN, BuiltIn};
 use paxosctl_engine::plan;
 use paxosctl_engine::system::Description;
 

@@ -13,4 +13,3 @@ pub mod workloads;
 
 pub use compact_sort::OrderBy;
 pub use int_map::IntMap;
-

@@ -111,8 +111,8 @@ impl ReplicaLog {
 
 #[cfg(test)]
 mod tests {
+    use paxosctl_faults::ServerId;
     use paxosctl_node::wal::{Identity, MemoryDisk, Record};
-    use paxosctl_tables::ServerId;
 
     use super::*;
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::{Ballot, ClientId};
-use paxosctl_tables::ServerId;
 use rustc_hash::FxHashMap;
 
 use super::history::LogEmitter;

@@ -2,7 +2,7 @@
 
 use std::ptr;
 
-use paxosctl_tables::link::{LinkFault, Rule};
+use paxosctl_faults::link::{LinkFault, Rule};
 use paxosctl_text::{count, sanitize};
 
 use super::CheckBase;

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
+use paxosctl_faults::link::LinkFault;
 use paxosctl_judge::workloads::{Amount, NO_SERVER};
-use paxosctl_tables::link::LinkFault;
 use paxosctl_text::{time, timestamp};
 
 use super::fault_impact::rules;

@@ -11,7 +11,7 @@
 //! Every load must have an acknowledgement, unless that was impossible: a stalled load tests nothing, however much the
 //! others send. Neither does a run in which nothing was read.
 
-use paxosctl_tables::link::LinkFault;
+use paxosctl_faults::link::LinkFault;
 use paxosctl_text::{count, timestamp};
 
 use super::{CheckBase, Findings, Gap, OpenRequest, outages};

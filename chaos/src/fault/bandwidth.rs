@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU64;
 
-use paxosctl_tables::link::LinkFault;
+use paxosctl_faults::link::LinkFault;
 use rand::RngExt;
 
 use super::ports::PORT;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use paxosctl_tables::host::HostFault;
-use paxosctl_tables::internal::ServerFault;
+use paxosctl_faults::host::HostFault;
+use paxosctl_faults::internal::ServerFault;
 use rand::RngExt;
 
 use super::{

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use paxosctl_tables::link::{Distribution, LinkFault, MAX_DELAY};
+use paxosctl_faults::link::{Distribution, LinkFault, MAX_DELAY};
 use rand::seq::IndexedRandom;
 
 use super::link_common::{KINDS, PROBABILITY, SIDE, too_long};

@@ -1,7 +1,7 @@
 //! Fills a disk: `disk_full: s3`, or with some free space left: `disk_full: {node: s3, after: 64KiB}`.
 
-use paxosctl_tables::host::HostFault;
-use paxosctl_tables::internal::ServerFault;
+use paxosctl_faults::host::HostFault;
+use paxosctl_faults::internal::ServerFault;
 use rand::RngExt;
 
 use super::disk_common::{DISKLESS, FILE};

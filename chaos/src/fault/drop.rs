@@ -1,6 +1,6 @@
 //! Drops messages on links: `drop: {link: "s1 -> s2", probability: 20%}`.
 
-use paxosctl_tables::link::LinkFault;
+use paxosctl_faults::link::LinkFault;
 
 use super::link_common::{KINDS, PROBABILITY, SIDE};
 use super::ports::PORT;

@@ -1,6 +1,6 @@
 //! Duplicates messages on links: `duplicate: {link: "s1 -> s2", copies: 3}`.
 
-use paxosctl_tables::link::{LinkFault, MAX_COPIES};
+use paxosctl_faults::link::{LinkFault, MAX_COPIES};
 use rand::RngExt;
 
 use super::link_common::{KINDS, PROBABILITY, SIDE};

@@ -1,8 +1,8 @@
 //! The primitive effects to which all fault kinds reduce.
 
-pub use paxosctl_tables::host::{LogRegion, UnsyncedPolicy};
-use paxosctl_tables::internal::ServerFault;
-use paxosctl_tables::link::LinkFault;
+pub use paxosctl_faults::host::{LogRegion, UnsyncedPolicy};
+use paxosctl_faults::internal::ServerFault;
+use paxosctl_faults::link::LinkFault;
 use serde::{Deserialize, Serialize};
 
 /// The effect of injecting a fault. Code that injects and heals faults matches on effects, never on fault kinds.

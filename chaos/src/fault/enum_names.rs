@@ -42,7 +42,7 @@ impl de::Error for ExpectedVariants {
 
 #[cfg(test)]
 mod tests {
-    use paxosctl_tables::link::Distribution;
+    use paxosctl_faults::link::Distribution;
 
     use super::*;
 

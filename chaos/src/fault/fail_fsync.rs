@@ -1,7 +1,7 @@
 //! Makes the next fsync fail: `fail_fsync: leader`.
 
-use paxosctl_tables::host::HostFault;
-use paxosctl_tables::internal::ServerFault;
+use paxosctl_faults::host::HostFault;
+use paxosctl_faults::internal::ServerFault;
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{

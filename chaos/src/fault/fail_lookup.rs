@@ -1,6 +1,6 @@
 //! Makes other nodes' lookups of a server's names fail until the heal: `fail_lookup: s2`.
 
-use paxosctl_tables::internal::{AddressFault, ServerFault};
+use paxosctl_faults::internal::{AddressFault, ServerFault};
 
 use super::address_common::WITHOUT_NAMES;
 use super::disk_common::CLAIMED_BY_NAME;

@@ -1,6 +1,6 @@
 //! Makes reads fail until the heal: `fail_read: s2`, or those of some files: `fail_read: {node: s2, file: "*.sst"}`.
 
-use paxosctl_tables::internal::{IoFault, ServerFault};
+use paxosctl_faults::internal::{IoFault, ServerFault};
 
 use super::disk_common::{CLAIMED_BY_NAME, FILE, WITHOUT_FUSE};
 use super::{FaultEffect, FaultGenerator, FaultKind, SearchProfile, SelectorKind};

@@ -1,6 +1,6 @@
 //! Makes writes fail until the heal: `fail_write: leader`, or some of them: `fail_write: {node: s2, probability: 10%}`.
 
-use paxosctl_tables::internal::{IoFault, ServerFault};
+use paxosctl_faults::internal::{IoFault, ServerFault};
 
 use super::disk_common::{CLAIMED_BY_NAME, FILE, WITHOUT_FUSE};
 use super::{

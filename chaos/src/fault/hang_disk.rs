@@ -1,6 +1,6 @@
 //! Blocks writes and syncs until the heal, while the server keeps running: `hang_disk: leader`.
 
-use paxosctl_tables::internal::{IoFault, ServerFault};
+use paxosctl_faults::internal::{IoFault, ServerFault};
 
 use super::disk_common::{CLAIMED_BY_NAME, FILE, WITHOUT_FUSE};
 use super::{FaultEffect, FaultGenerator, FaultKind, SearchProfile, SelectorKind};

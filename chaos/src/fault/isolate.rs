@@ -1,6 +1,6 @@
 //! Cuts nodes off from all others: `isolate: s2`, short for `partition: "isolate(s2)"`.
 
-use paxosctl_tables::link::LinkFault;
+use paxosctl_faults::link::LinkFault;
 
 use super::ports::PORT;
 use super::{

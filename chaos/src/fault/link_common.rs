@@ -1,7 +1,7 @@
 //! Parameters shared by link faults.
 
 use super::{ErrorLocation, ParamError, ParamSpec, ParamType, SystemClass, variant_names};
-use paxosctl_tables::link::{MAX_DELAY, Side};
+use paxosctl_faults::link::{MAX_DELAY, Side};
 use std::time::Duration;
 
 use crate::units::format_duration;

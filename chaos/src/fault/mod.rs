@@ -74,7 +74,7 @@ pub use generate::{FaultGenerator, GeneratedFault};
 pub use group::{FaultGroup, SurvivesEntry};
 pub use help::manual_table;
 pub use params::{ParamSpec, ParamType, ParamValue, Params};
-pub use paxosctl_tables::host::FilePattern;
+pub use paxosctl_faults::host::FilePattern;
 pub use role_selector::{Pick, RoleSelector};
 pub use search::{EventWeights, ParameterDraw, SearchProfile};
 pub(crate) use selector::format_links;

@@ -1,6 +1,6 @@
 //! Restarts a server under another address, as a rescheduled container does: `new_address: s2`.
 
-use paxosctl_tables::internal::{AddressFault, ServerFault};
+use paxosctl_faults::internal::{AddressFault, ServerFault};
 
 use super::address_common::WITHOUT_NAMES;
 use super::disk_common::CLAIMED_BY_NAME;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use paxosctl_faults::host::ClockRate;
 use paxosctl_node::net_faults;
-use paxosctl_tables::host::ClockRate;
 use serde::Deserialize;
 use serde::de::IntoDeserializer;
 

@@ -1,6 +1,6 @@
 //! Partitions the network: `partition: "leader | rest"`.
 
-use paxosctl_tables::link::LinkFault;
+use paxosctl_faults::link::LinkFault;
 use rand::seq::IndexedRandom;
 
 use super::ports::PORT;

@@ -3,7 +3,7 @@
 //! Ports are the message types of a packet network, so the parameter has the type [`ParamType::Messages`] and its value
 //! is [`ParamValue::Types`], with one range per element.
 
-use paxosctl_tables::link::PortRange;
+use paxosctl_faults::link::PortRange;
 
 use super::{FaultKind, FaultSpec, ParamSpec, ParamType, ParamValue, SystemClass};
 use crate::units::ParseError;

@@ -1,6 +1,6 @@
 //! Refuses new connections: `refuse: {link: "s1 -> s2"}`.
 
-use paxosctl_tables::link::LinkFault;
+use paxosctl_faults::link::LinkFault;
 
 use super::link_common::{CONNECTION_PROBABILITY, CONNECTIONLESS};
 use super::ports::PORT;

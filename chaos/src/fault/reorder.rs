@@ -1,6 +1,6 @@
 //! Reorders messages on links: `reorder: {link: "s1 -> s2", within: 50ms}`.
 
-use paxosctl_tables::link::{LinkFault, MAX_DELAY};
+use paxosctl_faults::link::{LinkFault, MAX_DELAY};
 
 use super::link_common::{KINDS, PROBABILITY, SIDE, too_long};
 use super::ports::PORT;

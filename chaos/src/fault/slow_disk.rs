@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use paxosctl_tables::host::{HostFault, MAX_SYNC_DELAY};
-use paxosctl_tables::internal::ServerFault;
+use paxosctl_faults::host::{HostFault, MAX_SYNC_DELAY};
+use paxosctl_faults::internal::ServerFault;
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{

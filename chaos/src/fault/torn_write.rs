@@ -1,7 +1,7 @@
 //! Crashes a server in the middle of a write: `torn_write: random(1)`.
 
-use paxosctl_tables::host::HostFault;
-use paxosctl_tables::internal::ServerFault;
+use paxosctl_faults::host::HostFault;
+use paxosctl_faults::internal::ServerFault;
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{

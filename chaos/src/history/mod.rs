@@ -38,10 +38,10 @@ pub use run_record::RunRecord;
 pub(crate) use vec_growth::push;
 pub use write::HistoryWriter;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::Slot;
 use paxosctl_node::value::Value;
-use paxosctl_tables::ServerId;
 use serde::{Deserialize, Serialize};
 
 use crate::record::{Circumstances, Record};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_tables::host::HostFault;
-use paxosctl_tables::internal::ServerFault;
+use paxosctl_faults::host::HostFault;
+use paxosctl_faults::internal::ServerFault;
 
 use super::{Activity, DiskKind, Plan};
 use crate::fault::{DiskDamage, FaultEffect};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_tables::link::MessageKind;
+use paxosctl_faults::link::MessageKind;
 
 use super::expect::MAY_VIOLATE;
 use super::{Fault, Plan, TrafficAction, yaml};

@@ -83,9 +83,9 @@ pub use trigger::{
     Activity, Arming, FileActivity, Match, Trigger, TriggerEvent, Watch, WatchedServer,
 };
 
+use paxosctl_faults::ServerId;
+use paxosctl_faults::link::PortRange;
 pub use paxosctl_node::client::{Arrivals, Burst, Mix};
-use paxosctl_tables::ServerId;
-use paxosctl_tables::link::PortRange;
 use paxosctl_text::decode;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;

@@ -1,6 +1,6 @@
 //! The names of the nodes that selectors can refer to, and the errors for unknown names.
 
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use super::error::{did_you_mean, suggest_or_list};
 use super::shell_quote;

@@ -162,7 +162,7 @@ impl Scale {
 mod tests {
     use std::path::Path;
 
-    use paxosctl_tables::link::MAX_DELAY;
+    use paxosctl_faults::link::MAX_DELAY;
 
     use super::*;
     use crate::plan;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 use serde::{Deserialize, Serialize};
 
 use super::{Failpoint, Fault};

@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
+use paxosctl_faults::host::HostFaultRule;
 use paxosctl_node::event::{Event, NodeEvent};
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::value::{Command, Value};
-use paxosctl_tables::ServerId;
-use paxosctl_tables::host::HostFaultRule;
 
 use crate::fault::{LogRegion, UnsyncedPolicy};
 use crate::history::micros;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use paxosctl_tables::link::LinkFault;
+use paxosctl_faults::link::LinkFault;
 
 use super::{Progress, Run, RunAbort, TICK, TimeLimit};
 use crate::fault::FaultEffect;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use crate::history::Line;
 use crate::schedule::ClusterView;

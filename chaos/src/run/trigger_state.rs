@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use super::assertion_matches::{AssertionMatches, Reached};
 use crate::name::server_of;

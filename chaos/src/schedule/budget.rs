@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use paxosctl_tables::link::LinkFault;
+use paxosctl_faults::link::LinkFault;
 
 use super::{ClusterView, ResolvedTarget, injection_rng, resolve_statically};
 use crate::fault::{FaultEffect, FaultSpec};

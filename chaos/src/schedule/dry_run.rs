@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use paxosctl_faults::host::HostFault;
+use paxosctl_faults::internal::{AddressFault, ServerFault};
 use paxosctl_judge::OrderBy;
-use paxosctl_tables::host::HostFault;
-use paxosctl_tables::internal::{AddressFault, ServerFault};
 
 use super::order::{self, Stage, Step};
 use super::{

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use paxosctl_tables::link::LinkFault;
+use paxosctl_faults::link::LinkFault;
 use rand::seq::IndexedRandom;
 
 use super::ResolvedTarget;

@@ -1,7 +1,7 @@
 //! The stored form of a [`Plan`]. The ports of each `random` block are a setting of the plan's description: see
 //! [`super::description`], which also explains `remote = "Self"`.
 
-use paxosctl_tables::link::PortRange;
+use paxosctl_faults::link::PortRange;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 use serde::{Deserialize, Serialize};
 
 use crate::plan::{Arming, Match, Trigger, TriggerEvent, WatchedServer};

@@ -1,6 +1,6 @@
 //! Describes the observed changes of a clock.
 
-use paxosctl_tables::host::ClockRate;
+use paxosctl_faults::host::ClockRate;
 
 /// Describes a clock change: `clock jumped by +30 s`, or `clock ran at 1.5, and came to be +2 s off` if the drift is
 /// known. `rate_permille` is an encoded [`ClockRate`].

@@ -1,6 +1,6 @@
 //! Offline disk damage, independent of how a backend stores its disks.
 
-use paxosctl_tables::host::{Flipped, LogRegion, LostData, UnsyncedPolicy};
+use paxosctl_faults::host::{Flipped, LogRegion, LostData, UnsyncedPolicy};
 use paxosctl_text::sanitize;
 
 use super::NodeChange;

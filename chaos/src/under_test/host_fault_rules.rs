@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_tables::host::{HostFaultRule, HostFaults};
-use paxosctl_tables::internal::ServerRule;
+use paxosctl_faults::host::{HostFaultRule, HostFaults};
+use paxosctl_faults::internal::ServerRule;
 
 use super::Observation;
 
@@ -127,7 +127,7 @@ mod tests {
             id: id.into(),
             node: node.into(),
             files: None,
-            what: paxosctl_tables::host::HostFault::FailSync,
+            what: paxosctl_faults::host::HostFault::FailSync,
         };
         let mut machines = HostFaultTables::default();
         assert_eq!(

@@ -20,10 +20,10 @@ pub use clock::{clock_offset, describe_clock_change};
 
 use std::time::Duration;
 
+use paxosctl_faults::host::HostFaultRule;
+use paxosctl_faults::internal::ServerRule;
+use paxosctl_faults::link::Rule;
 use paxosctl_node::ids::Slot;
-use paxosctl_tables::host::HostFaultRule;
-use paxosctl_tables::internal::ServerRule;
-use paxosctl_tables::link::Rule;
 use serde::{Deserialize, Serialize};
 
 use crate::fault::DiskDamage;
@@ -41,7 +41,7 @@ pub use jobs::{JobId, JobTable, RunningAction};
 pub use mode::{ExecutionMode, RecordedMode, execution_mode, recorded_mode};
 pub use observation::{LinkHits, LogSource, MessageCounts, Observation, Readiness, ReplicaLog};
 pub use operator::{CommandId, CommandResult, OperatorBackend};
-pub use paxosctl_tables::host::{Flipped, LostData, MAX_WRITEBACK_DELAY, flip, written_bytes};
+pub use paxosctl_faults::host::{Flipped, LostData, MAX_WRITEBACK_DELAY, flip, written_bytes};
 use paxosctl_text::{count, sanitize};
 pub use preconditions::{NodeAction, NodeState};
 pub use query::ServerQuery;
@@ -438,7 +438,7 @@ pub enum NodeChange {
         before_us: i64,
         after_us: i64,
         /// In thousandths of the true speed, or a finer rate from `ClockRate::encode`.
-        #[serde(with = "paxosctl_tables::host::permille")]
+        #[serde(with = "paxosctl_faults::host::permille")]
         rate_permille: u32,
     },
     /// A byte of the server's log was corrupted.

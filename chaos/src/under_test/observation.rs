@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::NodeEvent;
 use paxosctl_node::ids::Slot;
 use paxosctl_node::value::Value;
-use paxosctl_tables::ServerId;
 use serde::{Deserialize, Serialize};
 
 use super::NodeChange;

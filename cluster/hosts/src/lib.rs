@@ -28,10 +28,10 @@ pub use error::HostError;
 pub use net::link::{Count, LinkTraffic, OtherPortTraffic};
 pub use net::network::{LinksError, Network};
 pub use nix::{sys::signal::Signal, unistd::Pid};
-pub use paxosctl_tables::host::{
+pub use paxosctl_faults::host::{
     FaultHit, FilePattern, HostFault, HostFaultRule, HostFaults, LogRegion, UnsyncedPolicy,
 };
-pub use paxosctl_tables::link::{
+pub use paxosctl_faults::link::{
     Distribution, LinkFault, LinkHits, LinkRules, LinkRulesError, PortRange, PortRangeError, Rule,
     Side,
 };
@@ -51,4 +51,3 @@ pub mod internal {
     pub use crate::net::dns::{Directory, LookupFault, LookupHits};
     pub use crate::net::network::{address_of, set_directory, take_lookup_hits};
 }
-

@@ -5,7 +5,7 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
-use paxosctl_tables::name::client_dir_name;
+use paxosctl_faults::name::client_dir_name;
 
 use super::disk::Disk;
 use super::error::HostError;

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
-use crate::program::private_fs;
+use crate::private_fs;
 
 /// First line of a file in which newlines within entries are escaped.
 const V2_HEADER: &str = "#V2";

@@ -36,9 +36,9 @@ use pipe::PipeScreen;
 use render::{OutputStyle, Renderer};
 use view::ChatView;
 
-use crate::program::output::note;
-use crate::program::private_fs;
-use crate::program::state::Clusters;
+use crate::output::note;
+use crate::private_fs;
+use crate::state::Clusters;
 
 /// User and cluster of a chat session.
 #[derive(Debug)]

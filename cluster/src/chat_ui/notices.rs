@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use super::render::DisplayItem;
 

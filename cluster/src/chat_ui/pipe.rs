@@ -13,8 +13,8 @@ use super::command::InputLine;
 use super::conversation::{Conversation, Screen, UiEvent};
 use super::render::{DisplayItem, Renderer};
 use super::view::ChatView;
-use crate::program::interrupt::{Interrupt, die_of_ctrl_c};
-use crate::program::output::note;
+use crate::interrupt::{Interrupt, die_of_ctrl_c};
+use crate::output::note;
 
 /// Maximum number of lines read but not yet stored. Further input stays in the pipe.
 const MAX_READ_AHEAD: usize = 256;

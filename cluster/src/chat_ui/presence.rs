@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::ClientId;
 use paxosctl_node::wire::ClientInfo;
-use paxosctl_tables::ServerId;
 
 use super::render::DisplayItem;
 

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::client::SessionEvent;
 use paxosctl_node::ids::ClientId;
 use paxosctl_node::io::{ClientEvent, ClientRequest};
 use paxosctl_node::wire::ClientInfo;
-use paxosctl_tables::ServerId;
 
 use super::command::{COMMANDS, InputLine};
 use super::feed::MessageFeed;

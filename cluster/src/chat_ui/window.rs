@@ -20,8 +20,8 @@ use super::render::{DisplayItem, Renderer};
 use super::screen::ScreenBuffer;
 use super::view::ChatView;
 use super::{ChatError, ChatOptions, input_history, render};
-use crate::program::interrupt::Interrupt;
-use crate::program::sync_util::lock;
+use crate::interrupt::Interrupt;
+use crate::sync_util::lock;
 
 /// Maximum wait at exit for unacknowledged messages.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);

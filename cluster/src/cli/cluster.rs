@@ -7,7 +7,7 @@ use clap::{ArgAction, Args, ValueEnum};
 
 use super::ComposeOptions;
 use super::plan::PlanParser;
-use crate::program::backend::external::PublishRequest;
+use crate::backend::external::PublishRequest;
 
 #[derive(Debug, Args)]
 pub struct UpArgs {

@@ -142,7 +142,7 @@ mod tests {
     use clap::{Command, CommandFactory};
 
     use super::*;
-    use crate::program::cli::Cli;
+    use crate::cli::Cli;
 
     #[test]
     fn every_command_is_listed_once() {

@@ -7,9 +7,9 @@ use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use paxosctl_engine::fault::{FaultKind, HealPolicy, KINDS, ParamType, SelectorKind};
 use paxosctl_engine::plan::{parse_duration, shell_quote};
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
-use crate::program::state::FaultId;
+use crate::state::FaultId;
 
 /// Selects the cluster that a command acts on.
 #[derive(Debug, Args)]

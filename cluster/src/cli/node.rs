@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use paxosctl_faults::ServerId;
 use paxosctl_node::net_faults::Mode;
-use paxosctl_tables::ServerId;
 
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {

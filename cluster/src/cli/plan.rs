@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::builder::{PathBufValueParser, PossibleValue, TypedValueParser};
 use clap::{Arg, Subcommand, ValueEnum};
 
-use crate::program::plans::BUILT_IN;
+use crate::plans::BUILT_IN;
 
 #[derive(Debug, Subcommand)]
 pub enum PlanCommand {

@@ -108,7 +108,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::program::cli::{Cli, CliCommand};
+    use crate::cli::{Cli, CliCommand};
 
     fn reports(arguments: &[&str]) -> Result<Vec<Report>, clap::Error> {
         let all = ["paxosctl", "run", "plan.yaml"].iter().chain(arguments);

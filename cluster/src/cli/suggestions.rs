@@ -14,7 +14,7 @@ use paxosctl_engine::plan::shell_path;
 
 use super::inject::{command_name, link_hint, manual_fault_kinds, quoting_hint};
 use super::synonyms;
-use crate::program::plans::{self, BuiltIn};
+use crate::plans::{self, BuiltIn};
 
 /// Options that delete data or widen what a command stops.
 const DESTRUCTIVE_OPTIONS: [&str; 4] = ["fresh", "on", "restored", "all"];
@@ -151,7 +151,7 @@ mod tests {
     use clap::CommandFactory;
 
     use super::*;
-    use crate::program::cli::Cli;
+    use crate::cli::Cli;
 
     fn find<'a>(root: &'a Command, path: &str) -> &'a Command {
         let names = path.split_whitespace();

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use paxosctl_engine::record::UnmatchedAnswer;
 use serde::{Deserialize, Serialize};
 
-use crate::program::sync_util::lock;
+use crate::sync_util::lock;
 
 /// The result of applying the pointer to the body of a successful read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

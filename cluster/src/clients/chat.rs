@@ -17,7 +17,7 @@ use super::leaders::LeaderView;
 use super::operation::{Action, Model, Operation};
 use super::protocol::Protocol;
 use super::stream::{BufferedStream, OpError};
-use crate::program::randomness::random_u64;
+use crate::randomness::random_u64;
 
 /// Cluster id that the chat's system description gives its servers.
 const CLUSTER_ID: u64 = 1;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::program::clock::monotonic;
-use crate::program::output::note;
+use crate::clock::monotonic;
+use crate::output::note;
 
 const PREFIX: &str = "paxosctl.created ";
 

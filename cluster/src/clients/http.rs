@@ -431,7 +431,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::program::clients::args::api;
+    use crate::clients::args::api;
 
     /// Outcome of an operation that gets this response: `ok 1`, `unmet`, `failed` or `unknown`.
     fn outcome(options: &[&str], action: &Action, status: u16, body: &str) -> String {

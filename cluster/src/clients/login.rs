@@ -5,7 +5,7 @@
 use std::fmt::Display;
 
 use super::stream::OpError;
-use crate::program::redact;
+use crate::redact;
 
 pub const USER_ENV: &str = "PAXOSCTL_USER";
 pub const PASSWORD_ENV: &str = "PAXOSCTL_PASSWORD";

@@ -12,8 +12,8 @@ use super::jsonl::{ClientResponse, LineSplitter, Outcome, Request, write_ready};
 use super::protocol::Protocol;
 use super::task::erased;
 use super::worker::{Worker, WorkerContext};
-use crate::program::exit::Failure;
-use crate::program::output::{note, print_bytes};
+use crate::exit::Failure;
+use crate::output::{note, print_bytes};
 
 /// Size of the read buffer, in bytes.
 const READ_BYTES: usize = 64 << 10;

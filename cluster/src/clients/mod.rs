@@ -60,8 +60,8 @@ use std::rc::Rc;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::task::spawn_local;
 
-use crate::program::exit::{Exit, Failure};
-use crate::program::randomness::random_u64;
+use crate::exit::{Exit, Failure};
+use crate::randomness::random_u64;
 use address::Address;
 pub use args::{EXAMPLE, SpeakCommand};
 use args::{ReadFrom, SpeakArgs, TalkTo};

@@ -11,8 +11,8 @@ use tokio::time::{interval, timeout};
 use super::address::Address;
 use super::leaders;
 use super::protocol::Protocol;
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::{note, print};
+use crate::exit::{Exit, Failure};
+use crate::output::{note, print};
 
 /// Interval between checks of whether stdout has been closed.
 const STDOUT_POLL_INTERVAL: Duration = Duration::from_secs(1);

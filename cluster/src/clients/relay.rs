@@ -13,9 +13,9 @@ use std::time::Duration;
 use clap::Args;
 
 use super::jsonl::{ClientLine, ClientResponse, LineSplitter, Outcome, Reader, Request};
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::note;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::note;
 
 /// Polling interval for the program's exit and for a termination signal.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

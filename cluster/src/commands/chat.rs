@@ -4,10 +4,10 @@ use nix::unistd::{User, getuid};
 use paxosctl_engine::name;
 use paxosctl_engine::plan::shell_quote;
 
-use crate::program::chat_ui::{self, ChatError, ChatOptions};
-use crate::program::cli::ChatArgs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::state::{Clusters, RunningCluster};
+use crate::chat_ui::{self, ChatError, ChatOptions};
+use crate::cli::ChatArgs;
+use crate::exit::{Exit, Failure};
+use crate::state::{Clusters, RunningCluster};
 
 /// Joins the chat of a running cluster.
 pub fn chat(args: ChatArgs, clusters: Clusters) -> Result<Exit, Failure> {

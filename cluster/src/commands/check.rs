@@ -4,9 +4,9 @@ use paxosctl_engine::result::RunResult;
 
 use super::check_run;
 use super::reporting::Reports;
-use crate::program::cli::CheckArgs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::state::RunDir;
+use crate::cli::CheckArgs;
+use crate::exit::{Exit, Failure};
+use crate::state::RunDir;
 
 /// Reports the verdict of the current checkers. The result saved by the run is not modified.
 pub fn check(args: CheckArgs) -> Result<Exit, Failure> {

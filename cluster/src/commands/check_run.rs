@@ -14,13 +14,13 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::shell_path;
 use paxosctl_engine::report::Timeline;
 use paxosctl_engine::result::{CheckResult, ProgramRun, RunResult, Simulation, Verdict};
+use paxosctl_faults::ServerId;
 use paxosctl_judge::OrderBy;
-use paxosctl_tables::ServerId;
 
-use crate::program::backend::chat::log_on_disk;
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::note;
-use crate::program::state::{ChecksummedFile, Execution, RunDir, code};
+use crate::backend::chat::log_on_disk;
+use crate::exit::{Exit, Failure};
+use crate::output::note;
+use crate::state::{ChecksummedFile, Execution, RunDir, code};
 
 /// A run's result, with the timeline and message sequence for reports.
 #[derive(Debug)]

@@ -3,10 +3,10 @@
 use clap::CommandFactory;
 use clap_complete::Shell;
 
-use crate::program::cli::Cli;
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::print;
-use crate::program::plans::BUILT_IN;
+use crate::cli::Cli;
+use crate::exit::{Exit, Failure};
+use crate::output::print;
+use crate::plans::BUILT_IN;
 
 pub fn completions(shell: Shell) -> Result<Exit, Failure> {
     let mut script = Vec::new();

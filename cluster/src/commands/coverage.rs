@@ -4,10 +4,10 @@ use paxosctl_engine::report::TerminalStyle;
 use paxosctl_engine::result::{CodeCoverage, FunctionCoverage, Reached};
 
 use super::reporting::write;
-use crate::program::cli::CoverageArgs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::{self, Stream, width};
-use crate::program::state::code;
+use crate::cli::CoverageArgs;
+use crate::exit::{Exit, Failure};
+use crate::output::{self, Stream, width};
+use crate::state::code;
 
 /// CI systems collect the directories of all parts this deep.
 const LEVELS: u32 = 2;

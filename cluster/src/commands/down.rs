@@ -6,13 +6,13 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::program::clock::monotonic;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::note;
-use crate::program::process::tear_down;
-use crate::program::state::{AnyCluster, Clusters};
-use crate::program::supervisor::{Connection, Request};
+use crate::clock::monotonic;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::note;
+use crate::process::tear_down;
+use crate::state::{AnyCluster, Clusters};
+use crate::supervisor::{Connection, Request};
 
 /// Time allowed for the kernel to terminate killed processes.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,7 +1,7 @@
 //! Formats node events as human-readable text.
 
+use paxosctl_faults::host::ClockRate;
 use paxosctl_node::event::Event;
-use paxosctl_tables::host::ClockRate;
 
 /// Formats a count with its noun: `1 server`, `3 servers`.
 pub fn count(number: usize, noun: &str) -> String {

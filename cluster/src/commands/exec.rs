@@ -7,11 +7,11 @@ use std::ffi::{OsStr, OsString};
 use paxosctl_hosts::{enter, enter_image};
 
 use super::services::ServiceNames;
-use crate::program::cli::ExecArgs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::state::{AnyCluster, Clusters};
-use crate::program::supervisor::{Connection, Request, Response};
+use crate::cli::ExecArgs;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::state::{AnyCluster, Clusters};
+use crate::supervisor::{Connection, Request, Response};
 
 /// Runs the command to completion and exits with its exit code.
 pub fn exec(clusters: &Clusters, args: ExecArgs) -> Result<Exit, Failure> {

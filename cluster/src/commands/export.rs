@@ -7,11 +7,11 @@ use paxosctl_engine::history::export::Format;
 use paxosctl_engine::system::System;
 
 use super::check_run;
-use crate::program::cli::{ExportArgs, ExportFormat};
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::stdout_error;
-use crate::program::state::RunDir;
-use crate::program::state::output_dir::check_output;
+use crate::cli::{ExportArgs, ExportFormat};
+use crate::exit::{Exit, Failure};
+use crate::output::stdout_error;
+use crate::state::RunDir;
+use crate::state::output_dir::check_output;
 
 /// Writes the history, line by line.
 ///

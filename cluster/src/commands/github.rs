@@ -11,8 +11,8 @@ use paxosctl_engine::report::{Annotation, Render, workflow_commands};
 use paxosctl_engine::result::RunResult;
 
 use super::event_format::count;
-use crate::program::exit::Failure;
-use crate::program::output::{command, note};
+use crate::exit::Failure;
+use crate::output::{command, note};
 
 /// GitHub drops a step's whole summary if it exceeds 1024 KiB; each step has its own file. The space between these two
 /// limits is for a note on what was omitted.

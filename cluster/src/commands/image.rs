@@ -6,11 +6,11 @@ use indicatif::DecimalBytes;
 use paxosctl_hosts::image::{Cache, Listed};
 use paxosctl_text::sanitize;
 
-use crate::program::cli::ImageCommand;
-use crate::program::exit::{Exit, Failure};
-use crate::program::images;
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{note, print, show, wide_columns};
+use crate::cli::ImageCommand;
+use crate::exit::{Exit, Failure};
+use crate::images;
+use crate::interrupt::Interrupt;
+use crate::output::{note, print, show, wide_columns};
 
 pub(super) fn image(arg: ImageCommand) -> Result<Exit, Failure> {
     match arg {

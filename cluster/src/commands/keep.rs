@@ -22,12 +22,12 @@ use super::shrink::{
     Measured, MinimizeOptions, Reference, SHRUNK_FILE, programs_checksum, saved_result,
 };
 use super::{check_run, explore};
-use crate::program::cli::KeepArgs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{note, print, width};
-use crate::program::state::RunDir;
-use crate::program::{plans, redact};
+use crate::cli::KeepArgs;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::{note, print, width};
+use crate::state::RunDir;
+use crate::{plans, redact};
 use measurement::{Bench, DEFAULT_RUNS, Test};
 
 const COMMENT_WIDTH: usize = 120;

@@ -5,15 +5,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::{ClientId, Slot};
 use paxosctl_node::io::RealDisk;
 use paxosctl_node::value::Value;
 use paxosctl_node::wal::{Log, LogError, ReadOnlyLog};
-use paxosctl_tables::ServerId;
 
 use super::log_dump::{describe_value, log_dir};
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::print;
+use crate::exit::{Exit, Failure};
+use crate::output::print;
 
 /// Bytes of a log compared at a time.
 const CHUNK_BYTES: usize = 1 << 20;

@@ -7,8 +7,8 @@ use paxosctl_node::io::RealDisk;
 use paxosctl_node::value::Value;
 use paxosctl_node::wal::{DumpEntry, LogEnd, Record, dump};
 
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::print;
+use crate::exit::{Exit, Failure};
+use crate::output::print;
 
 /// Prints one record per line, then how the log ends. Corruption counts as a violation: exit code 1.
 pub fn log_dump(node_dir: &Path) -> Result<Exit, Failure> {

@@ -15,12 +15,12 @@ use paxosctl_node::event::NodeEvent;
 
 use super::event_format::describe;
 use super::services::ServiceNames;
-use crate::program::cli::LogsArgs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::print;
-use crate::program::process::{EVENTS_FILE, FileWatcher, STDERR_FILE, Tail};
-use crate::program::state::{AnyCluster, Clusters};
+use crate::cli::LogsArgs;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::print;
+use crate::process::{EVENTS_FILE, FileWatcher, STDERR_FILE, Tail};
+use crate::state::{AnyCluster, Clusters};
 
 /// The file of a node that a line came from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,11 +9,11 @@ use paxosctl_engine::system::ServerNames;
 use paxosctl_text as text;
 
 use super::run::{self, RunRequest};
-use crate::program::cli::{LatencyDist, MaelstromArgs, RunArgs, SeriesArgs};
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::print;
-use crate::program::private_fs;
-use crate::program::state::{Clusters, home};
+use crate::cli::{LatencyDist, MaelstromArgs, RunArgs, SeriesArgs};
+use crate::exit::{Exit, Failure};
+use crate::output::print;
+use crate::private_fs;
+use crate::state::{Clusters, home};
 
 const DEFAULT_NODES: u16 = 5;
 

@@ -45,13 +45,13 @@ pub use run::deterministic::serve_simulation;
 use clap::CommandFactory;
 use paxosctl_engine::plan;
 
-use crate::program::cli::{
+use crate::cli::{
     Cli, CliCommand, ExampleFor, LogCommand, MaelstromCommand, PlanCommand, command_index,
 };
-use crate::program::clients::{operate, serve, speak};
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::print;
-use crate::program::state::{Clusters, home};
+use crate::clients::{operate, serve, speak};
+use crate::exit::{Exit, Failure};
+use crate::output::print;
+use crate::state::{Clusters, home};
 use inject::InjectRequest;
 pub use run::RunRequest;
 pub(crate) use run::supersede_part;

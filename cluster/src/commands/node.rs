@@ -6,17 +6,17 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 
 use nix::sys::stat::{Mode, umask};
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::ClientId;
 use paxosctl_node::io::{self, BalancerConfig, ClientConfig, ClientWork, OnDamage, ServerConfig};
 use paxosctl_node::planted::{self, UnknownBug};
 use paxosctl_node::wire::ClusterKey;
-use paxosctl_tables::ServerId;
 
-use crate::program::cli::{CompanionArgs, NodeArgs, NodeCommand, OnDamageArg};
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::note;
-use crate::program::process::{close_inherited, die_with_parent, lock_dir};
-use crate::program::state::{SecretError, read_secret};
+use crate::cli::{CompanionArgs, NodeArgs, NodeCommand, OnDamageArg};
+use crate::exit::{Exit, Failure};
+use crate::output::note;
+use crate::process::{close_inherited, die_with_parent, lock_dir};
+use crate::state::{SecretError, read_secret};
 
 /// Environment variable that names a bug to plant, in builds that include planted bugs.
 const PLANTED_BUG_VAR: &str = "PAXOSCTL_PLANTED_BUG";

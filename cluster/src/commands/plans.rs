@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::{note, print};
-use crate::program::plans::{BUILT_IN, BuiltIn, unknown_plan_hint};
+use crate::exit::{Exit, Failure};
+use crate::output::{note, print};
+use crate::plans::{BUILT_IN, BuiltIn, unknown_plan_hint};
 
 /// Prints each built-in plan's name and summary.
 pub fn list() -> Result<Exit, Failure> {

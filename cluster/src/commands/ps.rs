@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 
 use paxosctl_text::sanitize;
 
-use crate::program::cli::PsArgs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{columns, note, print};
-use crate::program::state::{AnyCluster, Clusters};
-use crate::program::supervisor::{Connection, FaultCategory, ManualFault, killed_message};
+use crate::cli::PsArgs;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::{columns, note, print};
+use crate::state::{AnyCluster, Clusters};
+use crate::supervisor::{Connection, FaultCategory, ManualFault, killed_message};
 use json::{ClusterJson, NodeJson};
 
 /// A cluster's state, formatted for display.

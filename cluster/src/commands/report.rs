@@ -7,9 +7,9 @@ use paxosctl_engine::result::{RunResult, SCHEMA_VERSION};
 use super::reporting::Reports;
 use super::run::shard::merge;
 use super::{check_run, explore};
-use crate::program::cli::{Report, ReportArgs, ReportCommand, ReportKind};
-use crate::program::exit::{Exit, Failure};
-use crate::program::state::RunDir;
+use crate::cli::{Report, ReportArgs, ReportCommand, ReportKind};
+use crate::exit::{Exit, Failure};
+use crate::state::RunDir;
 
 /// For a single run, succeeds once the reports are written, whatever the verdict: the run already gave that.
 pub fn report(args: ReportArgs) -> Result<Exit, Failure> {

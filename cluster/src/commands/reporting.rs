@@ -13,11 +13,11 @@ use paxosctl_text::escape_ci_commands;
 
 use super::check_run::CheckedRun;
 use super::github::GitHub;
-use crate::program::cli::{Report, ReportKind};
-use crate::program::exit::Failure;
-use crate::program::output::{Stream, note, print, show, width};
-use crate::program::state::RunDir;
-use crate::program::state::output_dir::{check_output, is_free_for_page};
+use crate::cli::{Report, ReportKind};
+use crate::exit::Failure;
+use crate::output::{Stream, note, print, show, width};
+use crate::state::RunDir;
+use crate::state::output_dir::{check_output, is_free_for_page};
 
 /// The requested reports.
 #[derive(Debug)]

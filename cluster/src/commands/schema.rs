@@ -2,9 +2,9 @@
 
 use paxosctl_engine::report::RESULT_SCHEMA;
 
-use crate::program::cli::SchemaKind;
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::print;
+use crate::cli::SchemaKind;
+use crate::exit::{Exit, Failure};
+use crate::output::print;
 
 pub fn schema(of: SchemaKind) -> Result<Exit, Failure> {
     match of {

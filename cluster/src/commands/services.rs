@@ -3,8 +3,8 @@
 use paxosctl_engine::system::{Description, Layout};
 use paxosctl_text::sanitize;
 
-use crate::program::exit::Failure;
-use crate::program::state::Clusters;
+use crate::exit::Failure;
+use crate::state::Clusters;
 
 /// The service names and host names of a cluster's nodes. Empty for the chat.
 #[derive(Debug, Default)]

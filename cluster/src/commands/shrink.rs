@@ -17,12 +17,12 @@ use paxosctl_engine::under_test::ExecutionMode;
 
 use super::check_run;
 use super::event_format::count;
-use crate::program::cli::ShrinkArgs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{note, print};
-use crate::program::state::RunDir;
-use crate::program::state::output_dir::{self, OutputDir};
+use crate::cli::ShrinkArgs;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::{note, print};
+use crate::state::RunDir;
+use crate::state::output_dir::{self, OutputDir};
 pub(super) use processes::{MinimizeOptions, minimize_run, without_traffic_minimums};
 pub(super) use rate::{Measured, Reference, programs_checksum, sample_rate};
 
@@ -252,7 +252,7 @@ fn describe_plan(
         count(plan.faults.len(), "fault"),
         count(plan.traffic.len(), "traffic item"),
         count(usize::from(plan.cluster.servers), "server"),
-        indented(&crate::program::redact::mask_plan(plan)),
+        indented(&crate::redact::mask_plan(plan)),
         path = shell_path(path)
     )
 }

@@ -9,9 +9,9 @@ use paxosctl_engine::under_test::ExecutionMode;
 use tempfile::TempDir;
 
 use super::shrink::saved_result;
-use crate::program::exit::Failure;
-use crate::program::process::{file_limit, trial};
-use crate::program::state::RunDir;
+use crate::exit::Failure;
+use crate::process::{file_limit, trial};
+use crate::state::RunDir;
 
 /// A `paxosctl run` in progress. Dropping it removes its files.
 pub(super) struct SubprocessRun {

@@ -3,7 +3,7 @@
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::schedule::foreseen_steps;
 
-use crate::program::output::columns;
+use crate::output::columns;
 
 /// Formats the scheduled steps with their times and targets, as far as these are known in advance. A time with `+` counts from
 /// the event of a trigger.

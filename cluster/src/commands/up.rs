@@ -8,17 +8,17 @@ use std::path::{Path, PathBuf};
 
 use paxosctl_engine::name::runs_dir_name;
 use paxosctl_engine::plan::{DiskKind, Plan, shell_path};
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use super::{down, ps, watch};
-use crate::program::backend::external::PublishRequest;
-use crate::program::cli::{DiskArg, UpArgs, WatchArgs};
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::note;
-use crate::program::process::Identity;
-use crate::program::state::{AnyCluster, Clusters};
-use crate::program::supervisor::run_detached;
+use crate::backend::external::PublishRequest;
+use crate::cli::{DiskArg, UpArgs, WatchArgs};
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::note;
+use crate::process::Identity;
+use crate::state::{AnyCluster, Clusters};
+use crate::supervisor::run_detached;
 
 /// Validated arguments of `up`.
 #[derive(Debug)]

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use paxosctl_engine::plan;
 use paxosctl_text::sanitize;
 
-use crate::program::exit::{Exit, Failure, PlanProblems};
-use crate::program::output::{note, print};
-use crate::program::plans;
+use crate::exit::{Exit, Failure, PlanProblems};
+use crate::output::{note, print};
+use crate::plans;
 
 /// Loads every plan before failing, so that the errors of all plans are reported together.
 pub fn validate(paths: &[PathBuf]) -> Result<Exit, Failure> {

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use paxosctl_engine::history::Line;
 use paxosctl_engine::workload::{OpKind, Outcome, Return};
 
-use crate::program::backend::common::dequeue::is_empty_dequeue;
+use crate::backend::common::dequeue::is_empty_dequeue;
 
 /// Whether a dequeue found no element.
 pub(super) fn is_empty(response: &Return) -> bool {

@@ -17,7 +17,7 @@ use super::crash_states::{CrashPoint, PowerCut, SurvivingState, cuts};
 use super::drain::is_drained;
 use super::minimize::minimize_loss;
 use super::recover::{CrashContext, RecoveryFailure, RecoveryTester};
-use crate::program::exit::Failure;
+use crate::exit::Failure;
 
 /// Fraction of the time budget for power cuts during recovery.
 const RECOVERY_TIME_SHARE: f64 = 0.2;

@@ -12,8 +12,8 @@ use paxosctl_hosts::DiskSnapshot;
 use super::crash_states::{CrashPoint, SurvivingState};
 use super::explore::{Cause, CrashFinding};
 use super::recover::{CrashContext, RecoveryTester, SEQUELS, Sequel};
-use crate::program::backend::external::SmokeCluster;
-use crate::program::exit::Failure;
+use crate::backend::external::SmokeCluster;
+use crate::exit::Failure;
 
 /// Decides the cause of the failures that lose no data, as far as the hosts of the recorded run can tell.
 ///

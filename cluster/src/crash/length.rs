@@ -179,7 +179,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::program::crash::recording_plan;
+    use crate::crash::recording_plan;
 
     fn seconds(seconds: u64) -> Duration {
         Duration::from_secs(seconds)

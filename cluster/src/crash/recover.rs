@@ -15,11 +15,11 @@ use super::check::{AckedState, CompletedOp, same_reads};
 use super::drain::is_empty;
 use super::lag::LagEvidence;
 use super::wait::{Limit, Wait};
-use crate::program::backend::common::final_read_ops::FinalReadOps;
-use crate::program::backend::external::{SmokeCluster, StartError, further_writes};
-use crate::program::clock::monotonic;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
+use crate::backend::common::final_read_ops::FinalReadOps;
+use crate::backend::external::{SmokeCluster, StartError, further_writes};
+use crate::clock::monotonic;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
 
 /// Time allowed for a ready server to respond to an operation.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);

@@ -10,9 +10,9 @@ use paxosctl_hosts::Recording;
 use serde::{Deserialize, Serialize};
 
 use super::RecordedRun;
-use crate::program::exit::Failure;
-use crate::program::private_fs;
-use crate::program::state::RunDir;
+use crate::exit::Failure;
+use crate::private_fs;
+use crate::state::RunDir;
 
 const METADATA_FILE: &str = "about.json";
 

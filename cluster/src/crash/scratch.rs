@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use nix::sys::statvfs::statvfs;
 
-use crate::program::private_fs;
+use crate::private_fs;
 
 const SHM_DIR: &str = "/dev/shm";
 /// Free memory must be this multiple of the required size, to leave space for others.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::program::process::cpu_wait::CpuLoss;
+use crate::process::cpu_wait::CpuLoss;
 
 /// An extended limit lasts at most this many times as long as planned.
 const MAX_FACTOR: u32 = 3;

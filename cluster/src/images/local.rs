@@ -12,7 +12,7 @@ use paxosctl_text::sanitize;
 
 use super::services::{self, print_note};
 use super::without_digest;
-use crate::program::exit::Failure;
+use crate::exit::Failure;
 
 /// The reasons that an image was not found, other than that the engines lack it.
 type Reasons = Vec<String>;

@@ -8,8 +8,8 @@ use paxosctl_engine::plan::ComposeProject;
 use paxosctl_engine::system::{Description, Overrides};
 use paxosctl_text::sanitize;
 
-use crate::program::exit::Failure;
-use crate::program::output::note;
+use crate::exit::Failure;
+use crate::output::note;
 
 pub(crate) fn print_note(text: &str) {
     note(&format!("note: {}", sanitize(text)));

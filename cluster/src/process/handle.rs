@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 
 use super::hosts::{HostedProcess, SharedHost};
 use super::{Identity, ProcStat, RuntimeError};
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// Time allowed for the kernel to kill, stop or resume a process.
 pub const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);

@@ -13,11 +13,11 @@ use nix::fcntl::OFlag;
 use nix::sys::signal::Signal;
 use nix::unistd::{Pid, pipe2};
 use paxosctl_engine::fault::UnsyncedPolicy;
+use paxosctl_faults::link::{LinkFault, Rule};
 use paxosctl_hosts::{Disk, Host, HostError, HostSpec, LostData, Network, Program};
-use paxosctl_tables::link::{LinkFault, Rule};
 
 use super::NodeSpec;
-use crate::program::sync_util::lock;
+use crate::sync_util::lock;
 
 /// A server's port unless the plan names one. In its own host, every port is free.
 const PORT: u16 = 7000;

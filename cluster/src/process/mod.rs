@@ -41,8 +41,8 @@ use std::process::{Command, Stdio};
 use nix::fcntl::{FallocateFlags, fallocate};
 use paxosctl_hosts::HostError;
 
-use crate::program::exit::Failure;
-use crate::program::private_fs;
+use crate::exit::Failure;
+use crate::private_fs;
 
 /// A node's events, one JSON object per line.
 pub const EVENTS_FILE: &str = "events.jsonl";

@@ -13,7 +13,7 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
 
-use crate::program::private_fs;
+use crate::private_fs;
 
 /// A file that is read line by line as it grows.
 #[derive(Debug)]
@@ -148,7 +148,7 @@ impl<Key: Clone + Send + 'static> FileWatcher<Key> {
             .name("watcher".into())
             .spawn(move || {
                 if let Err(error) = watch(watching, woken, &incoming, &mut lines) {
-                    crate::program::output::note(&format!(
+                    crate::output::note(&format!(
                         "warning: the nodes' files are no longer watched: {error}"
                     ));
                 }

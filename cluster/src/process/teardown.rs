@@ -6,8 +6,8 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 
 use super::{Process, RuntimeError, SIGNAL_TIMEOUT};
-use crate::program::clock::monotonic;
-use crate::program::exit::Failure;
+use crate::clock::monotonic;
+use crate::exit::Failure;
 
 /// Time allowed for a node to stop gracefully before it is killed.
 const GRACE: Duration = Duration::from_secs(1);

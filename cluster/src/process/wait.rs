@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation, RunningAction};
 
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// Polling interval for effects: the kernel notifies only a tracer when a process stops.
 pub const FAST_POLL_INTERVAL: Duration = Duration::from_millis(1);

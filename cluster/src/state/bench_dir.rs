@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::program::clock::utc_stamp;
-use crate::program::exit::Failure;
-use crate::program::output::note;
-use crate::program::process::Identity;
-use crate::program::state::home;
+use crate::clock::utc_stamp;
+use crate::exit::Failure;
+use crate::output::note;
+use crate::process::Identity;
+use crate::state::home;
 
 /// A directory that is removed recursively on drop. Leftovers of a killed benchmark are removed when the next one
 /// starts.

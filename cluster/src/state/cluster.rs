@@ -14,19 +14,19 @@ use std::time::Duration;
 
 use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::{Uid, User};
+use paxosctl_faults::ServerId;
 use paxosctl_node::io::ServerAddresses;
 use paxosctl_node::wire::ClusterKey;
-use paxosctl_tables::ServerId;
 use serde::{Deserialize, Serialize};
 
 use super::external::{SOCKET_FILE, SUPERVISED_FILE};
 use super::pid_space::PidSpace;
 use super::secret::{SECRET_FILE, SecretError, read_secret};
-use crate::program::clock::monotonic;
-use crate::program::exit::Failure;
-use crate::program::output::note;
-use crate::program::private_fs;
-use crate::program::process::{Identity, NodeSpec, Process, replace_file};
+use crate::clock::monotonic;
+use crate::exit::Failure;
+use crate::output::note;
+use crate::private_fs;
+use crate::process::{Identity, NodeSpec, Process, replace_file};
 
 pub(super) const STATE_FILE: &str = "state.json";
 const FORMATION_FILE: &str = "cluster.json";

@@ -10,8 +10,8 @@ use paxosctl_engine::result::{
 };
 use paxosctl_sim::code::{Coverage, Firing, Frame, Hit, Origin};
 
-use crate::program::exit::Failure;
-use crate::program::private_fs;
+use crate::exit::Failure;
+use crate::private_fs;
 
 const FILE: &str = "coverage.json";
 const LCOV_FILE: &str = "coverage.lcov";

@@ -11,7 +11,7 @@ use paxosctl_sim::{CHECKPOINT_INTERVAL, GapKind, Summary};
 use serde::{Deserialize, Serialize};
 
 use super::{Inputs, Platform, RunDir};
-use crate::program::exit::Failure;
+use crate::exit::Failure;
 
 const VERSION: u32 = 1;
 

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{CONTROL_VERSION, Clusters, VERSION, is_running, read_json, write_json};
 use super::pid_space::PidSpace;
-use crate::program::exit::Failure;
-use crate::program::process::Identity;
+use crate::exit::Failure;
+use crate::process::Identity;
 
 pub(super) const SUPERVISED_FILE: &str = "kept.json";
 /// The supervisor's RPC socket.

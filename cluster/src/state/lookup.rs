@@ -6,8 +6,8 @@ use paxosctl_engine::name::runs_dir_name;
 
 use super::cluster::{CONTROL_VERSION, Clusters, RunningCluster};
 use super::external::SupervisedCluster;
-use crate::program::exit::Failure;
-use crate::program::process::Identity;
+use crate::exit::Failure;
+use crate::process::Identity;
 
 /// A cluster that is running, or was when its state was written.
 #[derive(Debug, Clone, PartialEq)]

@@ -14,14 +14,14 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::System;
 use paxosctl_engine::under_test::NodeChange;
 use paxosctl_engine::workload::Model;
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::{Clusters, RunningCluster, VERSION, remove};
 use super::external::SupervisedCluster;
-use crate::program::clock::{monotonic, unix_ms};
-use crate::program::exit::Failure;
-use crate::program::private_fs;
+use crate::clock::{monotonic, unix_ms};
+use crate::exit::Failure;
+use crate::private_fs;
 
 const RECORD_FILE: &str = "faults.jsonl";
 /// Format version of a record for an external system.

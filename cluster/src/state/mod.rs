@@ -32,5 +32,5 @@ use std::path::PathBuf;
 
 /// The root state directory, relative to the working directory.
 pub fn home() -> PathBuf {
-    PathBuf::from(crate::program::private_fs::HOME)
+    PathBuf::from(crate::private_fs::HOME)
 }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use paxosctl_hosts::remove_all;
 
 use super::private_dir;
-use crate::program::exit::Failure;
+use crate::exit::Failure;
 
 /// The part of a file in which its signature is searched for.
 const HEAD_BYTES: u64 = 8 << 10;

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{Clusters, STATE_FILE};
 use super::lookup::AnyCluster;
-use crate::program::exit::Failure;
-use crate::program::process::{boot_id, is_in_use};
+use crate::exit::Failure;
+use crate::process::{boot_id, is_in_use};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PidSpace {

@@ -16,9 +16,9 @@ use paxosctl_engine::under_test::format_file_list;
 use serde::{Deserialize, Serialize};
 
 use super::{NODES_DIR, home, tree};
-use crate::program::output::note;
-use crate::program::process::is_in_use;
-use crate::program::{private_fs, redact};
+use crate::output::note;
+use crate::process::is_in_use;
+use crate::{private_fs, redact};
 
 /// The file in a saved run that names its private directory.
 const POINTER_FILE: &str = "private.json";

@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 use paxosctl_engine::name::runs_dir_name;
 use paxosctl_engine::plan::{Plan, shell_path};
-use paxosctl_tables::name::dir_name;
+use paxosctl_faults::name::dir_name;
 
 use super::output_dir::{self, OutputDir};
 use super::private_dir::{self, PrivateDir};
 use super::{home, tree};
-use crate::program::clock::utc_stamp;
-use crate::program::exit::Failure;
-use crate::program::{private_fs, redact};
+use crate::clock::utc_stamp;
+use crate::exit::Failure;
+use crate::{private_fs, redact};
 
 /// The log of messages between nodes, next to the nodes' directories.
 pub const MESSAGES_FILE: &str = "messages.jsonl";

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use paxosctl_node::wire::Secret;
 
-use crate::program::exit::Failure;
-use crate::program::private_fs;
-use crate::program::randomness::random_bytes;
+use crate::exit::Failure;
+use crate::private_fs;
+use crate::randomness::random_bytes;
 
 /// Located next to the nodes' directories.
 pub const SECRET_FILE: &str = "secret";

@@ -4,7 +4,7 @@ use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::program::private_fs;
+use crate::private_fs;
 
 /// The bytes that a directory's files take, or would take in a copy.
 pub fn size(dir: &Path) -> u64 {

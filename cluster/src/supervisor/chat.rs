@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use super::rpc::{ClusterStatus, DiskSupport};
-use crate::program::backend::chat::ChatBackend;
-use crate::program::exit::Failure;
-use crate::program::state::{Clusters, RunningCluster, RunningNode};
+use crate::backend::chat::ChatBackend;
+use crate::exit::Failure;
+use crate::state::{Clusters, RunningCluster, RunningNode};
 
 pub struct SupervisedChat {
     pub(super) backend: ChatBackend,

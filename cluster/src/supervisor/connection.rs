@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use super::rpc::{ClusterStatus, Request, Response};
 use super::socket;
-use crate::program::clock::monotonic;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::state::{AnyCluster, Clusters};
+use crate::clock::monotonic;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::state::{AnyCluster, Clusters};
 
 /// Timeout of requests that the supervisor handles at once.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);

@@ -19,11 +19,11 @@ use nix::unistd::{
 use serde::{Deserialize, Serialize};
 
 use super::serve::Supervisor;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::private_fs;
-use crate::program::process::open_files;
-use crate::program::sync_util::lock;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::private_fs;
+use crate::process::open_files;
+use crate::sync_util::lock;
 
 /// Interval for checking whether the command was interrupted.
 const POLL_INTERVAL_MS: u8 = 50;

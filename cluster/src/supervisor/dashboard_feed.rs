@@ -9,9 +9,9 @@ use paxosctl_engine::workload::Outcome;
 use paxosctl_hosts::Network;
 use serde::{Deserialize, Serialize};
 
-use crate::program::backend::external::{ExternalBackend, StartError};
-use crate::program::clock::monotonic;
-use crate::program::process::wait::ProcessMonitor;
+use crate::backend::external::{ExternalBackend, StartError};
+use crate::clock::monotonic;
+use crate::process::wait::ProcessMonitor;
 
 /// The client stops when no dashboard has polled for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -8,9 +8,9 @@ use paxosctl_engine::under_test::Observation;
 use super::dashboard_feed::{DashboardData, DashboardFeed};
 use super::publish::{PUBLISHED_CLIENT, Publisher};
 use super::rpc::{ClusterStatus, DiskSupport, ExternalStatus};
-use crate::program::backend::external::{EnterInfo, ExternalBackend, SystemStatus};
-use crate::program::exit::Failure;
-use crate::program::state::{Clusters, SupervisedCluster};
+use crate::backend::external::{EnterInfo, ExternalBackend, SystemStatus};
+use crate::exit::Failure;
+use crate::state::{Clusters, SupervisedCluster};
 
 pub struct SupervisedExternal {
     /// Dropped before the backend, whose network it uses.
@@ -144,7 +144,7 @@ fn view(status: &SystemStatus) -> ClusterView {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::program::backend::external::{ProcessStatus, ServerStatus};
+    use crate::backend::external::{ProcessStatus, ServerStatus};
 
     fn server(name: &str, processes: &[(&str, bool)]) -> ServerStatus {
         let processes = processes.iter().map(|(process, is_up)| ProcessStatus {

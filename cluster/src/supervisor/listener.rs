@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::rpc::{Request, Response};
 use super::socket;
-use crate::program::exit::Failure;
+use crate::exit::Failure;
 
 /// Pause after `accept` failed, which usually means that no file descriptor is left.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);

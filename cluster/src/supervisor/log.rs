@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::Builder;
 
-use crate::program::output::note;
+use crate::output::note;
 
 /// Further lines are dropped while this many wait to be written.
 const MAX_PENDING_LINES: usize = 10_000;

@@ -19,11 +19,11 @@ use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::task::{LocalSet, spawn_local};
 
-use crate::program::backend::external::{ExternalBackend, PublishRequest, PublishTarget};
-use crate::program::exit::Failure;
-use crate::program::output::note;
-use crate::program::private_fs;
-use crate::program::process::nth_address;
+use crate::backend::external::{ExternalBackend, PublishRequest, PublishTarget};
+use crate::exit::Failure;
+use crate::output::note;
+use crate::private_fs;
+use crate::process::nth_address;
 
 /// The name under which faults select the published connections, as a client.
 pub const PUBLISHED_CLIENT: &str = "published";

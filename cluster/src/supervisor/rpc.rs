@@ -11,10 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use super::dashboard_feed::DashboardData;
 use super::faults::ManualFault;
-use crate::program::backend::external::{EnterInfo, NodeSummary, SystemStatus};
-use crate::program::exit::Failure;
-use crate::program::progress::describe_step;
-use crate::program::state::{FaultId, RawFault};
+use crate::backend::external::{EnterInfo, NodeSummary, SystemStatus};
+use crate::exit::Failure;
+use crate::progress::describe_step;
+use crate::state::{FaultId, RawFault};
 
 /// A request to a supervisor.
 #[derive(Debug, Serialize, Deserialize)]

@@ -13,12 +13,12 @@ use super::log;
 use super::rpc::{ClusterStatus, Request, Response};
 use super::socket;
 use super::system::SupervisedSystem;
-use crate::program::backend::external::ReadinessCheck;
-use crate::program::clock::monotonic;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::process::{Identity, file_limit, lock_dir};
-use crate::program::state::{Clusters, RecordHeader};
+use crate::backend::external::ReadinessCheck;
+use crate::clock::monotonic;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::process::{Identity, file_limit, lock_dir};
+use crate::state::{Clusters, RecordHeader};
 
 const LOG_FILE: &str = "keeper.log";
 /// Interval for polling the cluster while no request is in progress.

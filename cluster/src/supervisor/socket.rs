@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use nix::sys::socket::{getsockopt, sockopt};
 use nix::unistd::geteuid;
 
-use crate::program::state::SOCKET_FILE;
+use crate::state::SOCKET_FILE;
 
 /// A path to the socket through the open directory's descriptor, because a socket address holds only 107 bytes.
 fn short_path(dir: &File) -> PathBuf {

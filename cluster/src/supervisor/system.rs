@@ -8,9 +8,9 @@ use paxosctl_engine::under_test::{Backend, Observation};
 use super::chat::SupervisedChat;
 use super::external::SupervisedExternal;
 use super::rpc::ClusterStatus;
-use crate::program::backend::external::ReadinessCheck;
-use crate::program::exit::Failure;
-use crate::program::state::Clusters;
+use crate::backend::external::ReadinessCheck;
+use crate::exit::Failure;
+use crate::state::Clusters;
 
 /// A running system. Dropping it stops all its nodes.
 pub enum SupervisedSystem {

@@ -25,4 +25,3 @@ pub mod internal {
     pub use crate::link::decide::LinkHolds;
     pub use crate::link::delay_queue::HoldQueue;
 }
-

@@ -4,7 +4,6 @@ use unicode_normalization::UnicodeNormalization;
 
 use crate::fnv::fnv1a;
 
-
 /// Derives a directory or host name. A name of ASCII letters, digits, `-` and `_` is used as it is. Any other becomes
 /// its ASCII part, a dot and a hash of the whole name: `Jose.1c8f5d6e`. The result depends only on the name, so that a
 /// client finds its directory again.

@@ -36,7 +36,6 @@ use crate::ids::{ClientId, ServerId, Slot};
 use crate::value::Command;
 use crate::wire::{ClientInfo, ClientMessage};
 
-
 /// Startup configuration of a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionConfig {

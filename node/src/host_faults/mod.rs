@@ -10,7 +10,7 @@ pub use clock::Clock;
 pub use faulty_disk::FaultyDisk;
 pub use local::LocalHost;
 pub use monotonic::MonotonicClock;
-pub use paxosctl_tables::host::{
+pub use paxosctl_faults::host::{
     ActiveDiskFaults, ClockRate, DiskHooks, FURTHEST_JUMP, FaultHit, HostFault, HostFaultRule,
     HostFaults, HostFaultsError, MAX_SYNC_DELAY, RATES_PERMILLE, permille,
 };

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use paxosctl_tables::internal::{Hold, LinkHolds};
+use paxosctl_faults::internal::{Hold, LinkHolds};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, raise};
-use paxosctl_tables::internal::{Hold, SyncHooks, disk_faults};
+use paxosctl_faults::internal::{Hold, SyncHooks, disk_faults};
 use tokio::time::Instant;
 
 use super::reporter::Reporter;

@@ -209,7 +209,7 @@ impl<T: LinkMessage> Outbox<T> {
         let measure = || {
             let mut frame = Vec::new();
             add(&mut frame);
-            (frame.len(), paxosctl_tables::monotonic())
+            (frame.len(), paxosctl_faults::monotonic())
         };
         match self
             .filter

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use paxosctl_tables::monotonic;
+use paxosctl_faults::monotonic;
 
 use crate::event::{Event, NodeEvent};
 

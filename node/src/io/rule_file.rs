@@ -5,8 +5,6 @@ use std::path::Path;
 
 use serde::de::DeserializeOwned;
 
-use crate::text::decode;
-
 /// Parses the file. Returns `None` if it does not exist.
 ///
 /// # Errors
@@ -18,7 +16,6 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, String> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(failed(&error)),
     };
-    let text = decode(bytes).map_err(|error| failed(&error))?;
-    let table = serde_json::from_slice(text.as_bytes()).map_err(|error| failed(&error))?;
+    let table = serde_json::from_slice(&bytes).map_err(|error| failed(&error))?;
     Ok(Some(table))
 }

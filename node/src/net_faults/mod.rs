@@ -8,7 +8,7 @@ mod redial;
 
 pub use mode::{MODE_RULE, Mode, ModeError};
 pub use node_links::NodeLinks;
-pub use paxosctl_tables::link::{
+pub use paxosctl_faults::link::{
     Distribution, LinkFault, LinkRules, LinkRulesError, Links, MAX_COPIES, MAX_DELAY, MessageKind,
     Rule, Side, Verdict,
 };

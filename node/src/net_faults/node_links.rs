@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{LinkRules, Links, MessageKind, Rule, Side, Verdict};
-use paxosctl_tables::internal::LinkHolds;
-use paxosctl_tables::link::LinkCount;
+use paxosctl_faults::internal::LinkHolds;
+use paxosctl_faults::link::LinkCount;
 
 use crate::event::Event;
 

@@ -51,4 +51,3 @@ pub use recovered::Recovered;
 pub use replica::Replica;
 pub use sessions::{MessageStatus, Sessions};
 pub use voter_config::VoterConfig;
-

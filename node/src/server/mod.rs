@@ -46,7 +46,6 @@ use rollback_detection::RollbackDetector;
 pub use subscribers::MAX_SESSIONS;
 use subscribers::Subscribers;
 
-
 /// Maximum bytes of chosen values in one response to a peer or an observer.
 const CHUNK_BYTES: usize = 256 * 1024;
 

@@ -18,7 +18,6 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-
 /// Both ends of a connection must speak the same version.
 pub const PROTOCOL_VERSION: u16 = 3;
 /// Maximum body size of a handshake message, when nothing is known about the other end yet.

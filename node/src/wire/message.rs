@@ -10,7 +10,7 @@
 //! A broken connection is only a hint, and safety never depends on it. A follower whose connection to the leader closes
 //! starts a pre-vote after about 20 ms, and the others refuse as long as they hear that leader (`paxos/election`).
 
-pub use paxosctl_tables::link::LinkCount;
+pub use paxosctl_faults::link::LinkCount;
 use serde::{Deserialize, Serialize};
 
 use super::Nonce;

@@ -14,4 +14,3 @@ pub use message::{
     ServerReport, ServerStatus,
 };
 pub use secret::{AuthenticatedHello, ClusterKey, HandshakeContext, Nonce, Secret};
-

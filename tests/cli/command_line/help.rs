@@ -1,7 +1,7 @@
 //! The help, its examples, and the tips for unknown commands, options and plans.
 
 use clap::CommandFactory;
-use paxosctl::cli::Cli;
+use paxosctl::internal::Cli;
 
 use crate::support::Workdir;
 

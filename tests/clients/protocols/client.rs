@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-use paxosctl::clients::jsonl::{ClientLine, ClientResponse, Outcome, Reader, write_request};
+use paxosctl::internal::jsonl::{ClientLine, ClientResponse, Outcome, Reader, write_request};
 use serde_json::Value;
 
 pub struct ClientProcess {

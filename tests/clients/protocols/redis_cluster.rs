@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
-use paxosctl::clients::jsonl::Outcome;
+use paxosctl::internal::jsonl::Outcome;
 use serde_json::json;
 
 use super::{NULL, start_client};

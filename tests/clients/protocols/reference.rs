@@ -1,7 +1,7 @@
 //! docs/clients.md must list every option of every built-in client.
 
 use clap::CommandFactory;
-use paxosctl::cli::Cli;
+use paxosctl::internal::Cli;
 use paxosctl_engine::system::{COMMON_OPTIONS, PROTOCOLS};
 
 const PAGE: &str = include_str!("../../../docs/clients.md");

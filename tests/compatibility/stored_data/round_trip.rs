@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use paxosctl::state::FaultRecord;
+use paxosctl::internal::FaultRecord;
 use paxosctl_engine::history::{HistoryWriter, Line};
 use paxosctl_engine::plan::{Plan, emit};
 use paxosctl_engine::result::RunResult;

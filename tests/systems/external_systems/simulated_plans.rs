@@ -1,7 +1,7 @@
 //! A sample of the built-in plans in virtual time, where the machine's load cannot change a verdict. Each keeps its
 //! faults and expectations, but gets a lighter load that ends soon after the last fault.
 
-use paxosctl::plans::BUILT_IN;
+use paxosctl::internal::BUILT_IN;
 
 use super::assert_run_passes;
 use crate::harness::{Kind, Test, Tests};

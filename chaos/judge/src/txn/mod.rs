@@ -35,4 +35,3 @@ pub use parse::read;
 pub(crate) use scc::{Digraph, components};
 pub use validate_response::{MISMATCH_PREFIX, answer};
 pub use version_order::Assumed;
-

@@ -3,10 +3,10 @@
 use std::fs::File;
 use std::io;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::value::{Command, Value};
-use paxosctl_tables::ServerId;
 
 use crate::history::{HistoryWriter, Line, Phase, RunHeader, VERSION};
 use crate::under_test::LogSource;

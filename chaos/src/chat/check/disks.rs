@@ -1,9 +1,9 @@
 //! Checks the servers' WALs on disk after the run: they match the history, and contain everything reported as durable
 //! (P2).
 
+use paxosctl_faults::ServerId;
 use paxosctl_judge::workloads::Amount;
 use paxosctl_node::ids::{Ballot, Slot};
-use paxosctl_tables::ServerId;
 use paxosctl_text::{count, sanitize};
 
 use crate::chat::history::{ChatHistory, HOLE, ServerEventKind};

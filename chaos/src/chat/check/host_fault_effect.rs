@@ -1,7 +1,7 @@
 //! Decides from the servers' events whether a disk or clock fault took effect, and describes its impact.
 
-use paxosctl_tables::host::{ClockRate, HostFault};
-use paxosctl_tables::internal::ServerFault;
+use paxosctl_faults::host::{ClockRate, HostFault};
+use paxosctl_faults::internal::ServerFault;
 use paxosctl_text::{count, sanitize};
 
 use super::context::ChatContext;

@@ -130,7 +130,7 @@ fn transition_error(
     all.extend(members.servers());
     all.sort_unstable();
     all.dedup();
-    let is_changed = |server: &paxosctl_tables::ServerId| match (before, members.voter(*server)) {
+    let is_changed = |server: &paxosctl_faults::ServerId| match (before, members.voter(*server)) {
         (Some(before), voter) => before.voter(*server) != voter,
         // Founding members have `since` 0.
         (None, voter) => voter.is_none_or(|voter| voter.since != 0),

@@ -1,7 +1,7 @@
 //! Availability per client: the servers that could serve it, and so the periods in which its messages need no response.
 
+use paxosctl_faults::ServerId;
 use paxosctl_judge::OrderBy;
-use paxosctl_tables::ServerId;
 
 use super::Session;
 use crate::history::{Connectivity, push_span};

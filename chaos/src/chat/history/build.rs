@@ -5,9 +5,9 @@ mod nodes;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::value::Value;
-use paxosctl_tables::ServerId;
 use rustc_hash::FxHashMap;
 
 use self::nodes::NodeRef;

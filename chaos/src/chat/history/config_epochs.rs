@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::members::Members;
 use paxosctl_node::paxos::Limits;
 use paxosctl_node::value::Value;
-use paxosctl_tables::ServerId;
 
 use super::{ChatHistory, HOLE, ServerEventKind};
 use crate::history::{ActionLine, FaultSpan, VoterSet};

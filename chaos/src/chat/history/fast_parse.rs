@@ -8,10 +8,10 @@ mod tests;
 
 use std::borrow::Cow;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::{Acceptance, Event, NodeEvent};
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::value::{Command, Value};
-use paxosctl_tables::ServerId;
 
 use crate::history::Cursor;
 

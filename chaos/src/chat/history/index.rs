@@ -5,10 +5,10 @@
 
 use std::ops::{Deref, DerefMut};
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::members::Members;
 use paxosctl_node::value::{Command, Value};
-use paxosctl_tables::ServerId;
 use rustc_hash::FxHashMap;
 
 use super::ByClient;

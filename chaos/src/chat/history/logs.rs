@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::Slot;
 use paxosctl_node::value::Value;
-use paxosctl_tables::ServerId;
 
 use crate::history::Line;
 use crate::under_test::ReplicaLog;

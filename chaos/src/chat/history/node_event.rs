@@ -1,8 +1,8 @@
 //! Compact form of node events, held between parsing and indexing.
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::{ClientId, Slot};
-use paxosctl_tables::ServerId;
 
 use super::index::MessageText;
 

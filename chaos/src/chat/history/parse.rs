@@ -1,9 +1,9 @@
 //! Parses one chunk of a history line by line. Chunks are independent, so they can be parsed in parallel.
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::{Event, NodeEvent};
 use paxosctl_node::ids::Slot;
 use paxosctl_node::value::Value;
-use paxosctl_tables::ServerId;
 
 use super::fast_parse::{self, BorrowedSay, EventSink};
 use super::index::MessageText;

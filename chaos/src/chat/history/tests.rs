@@ -2,9 +2,9 @@
 
 use std::io::Write as _;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::{ClientId, Slot};
-use paxosctl_tables::ServerId;
 
 use super::*;
 use crate::chat::check::support::*;

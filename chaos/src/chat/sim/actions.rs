@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use paxosctl_faults::host::HostFaultRule;
+use paxosctl_faults::link::{LinkRules, Rule};
 use paxosctl_node::wal::Disk;
-use paxosctl_tables::host::HostFaultRule;
-use paxosctl_tables::link::{LinkRules, Rule};
 use rand::RngExt;
 
 use super::super::offline_log::durable;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::client::{
     ChatLoad, ClientRequest, EventRecorder, LEAVE_LINGER, PoolConfig, PoolEffect, RecorderOutput,
     SessionPool,
 };
 use paxosctl_node::value::Command;
 use paxosctl_node::wire::{BalancerResponse, ServerMessage};
-use paxosctl_tables::ServerId;
 
 use super::network::{Packet, Route, RouteStatus};
 use super::node::ProcessKind;

@@ -5,12 +5,12 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use paxosctl_faults::host::{ActiveDiskFaults, DiskHooks, FaultHit};
+use paxosctl_faults::internal::{Hold, SyncHooks};
 use paxosctl_node::host_faults::FaultyDisk;
 use paxosctl_node::wal::{
     Disk, DiskError, DiskOperation, Log, LogDirectory, MemoryDisk, Record, Unsynced,
 };
-use paxosctl_tables::host::{ActiveDiskFaults, DiskHooks, FaultHit};
-use paxosctl_tables::internal::{Hold, SyncHooks};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

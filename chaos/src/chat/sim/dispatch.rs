@@ -1,6 +1,6 @@
 //! Dispatches messages and connection events to the process that handles them.
 
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use super::network::{Packet, Route, RouteStatus};
 use super::node::ProcessKind;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use paxosctl_faults::internal::{Hold, LinkHolds};
+use paxosctl_faults::link::Side;
 use paxosctl_node::net_faults::NodeLinks;
-use paxosctl_tables::internal::{Hold, LinkHolds};
-use paxosctl_tables::link::Side;
 
 use super::queue::SimEvent;
 use super::world::Simulation;

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::Slot;
 use paxosctl_node::members::{Members, MembershipChange, keeps_quorum_without};
-use paxosctl_tables::ServerId;
 
 use super::disk::Power;
 use super::network::Route;

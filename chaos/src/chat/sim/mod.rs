@@ -44,9 +44,9 @@ mod world;
 use std::sync::Arc;
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::client::ClientRequest;
 use paxosctl_node::wal::{Disk, SharedValues};
-use paxosctl_tables::ServerId;
 use rand::RngExt;
 
 pub use memory::check_memory;

@@ -7,14 +7,14 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
+use paxosctl_faults::internal::{Hold, LinkHolds};
+use paxosctl_faults::link::{MessageKind, Side, Verdict};
 use paxosctl_node::net_faults::Redial;
 use paxosctl_node::wire::frame::encode;
 use paxosctl_node::wire::{
     BalancerMessage, BalancerResponse, ClientMessage, PeerMessage, ServerMessage,
 };
-use paxosctl_tables::ServerId;
-use paxosctl_tables::internal::{Hold, LinkHolds};
-use paxosctl_tables::link::{MessageKind, Side, Verdict};
 
 use super::ambient_noise::chance;
 use super::holds::handshake;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::client::ClientRequest;
 use paxosctl_node::net_faults::NodeLinks;
-use paxosctl_tables::ServerId;
 
 use super::balancer::BalancerProcess;
 use super::client::ClientProcess;

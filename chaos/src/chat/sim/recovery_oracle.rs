@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::{Ballot, Slot};
 use paxosctl_node::members::Members;
 use paxosctl_node::paxos::{Limits, Sessions, VoterConfig};
 use paxosctl_node::value::Value;
 use paxosctl_node::wal::{Member, Record, RecoveredLog, Votes};
-use paxosctl_tables::ServerId;
 
 /// Everything that a server wrote to one WAL.
 #[derive(Debug, Clone, Default)]

@@ -1,7 +1,7 @@
 //! Runs a plan in simulation and checks it, entirely in memory.
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::planted;
-use paxosctl_tables::ServerId;
 
 use super::{PlantedBug, SimBackend, SimOptions};
 use crate::chat::check::DiskLog;

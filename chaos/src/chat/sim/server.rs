@@ -6,6 +6,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
+use paxosctl_faults::host::FaultHit;
 use paxosctl_node::host_faults::LocalHost;
 use paxosctl_node::ids::{ConnId, Slot};
 use paxosctl_node::members::MembershipChange;
@@ -13,8 +15,6 @@ use paxosctl_node::server::{Output, Registration, Server};
 use paxosctl_node::value::Value;
 use paxosctl_node::wal::{Checkpoint, LocatedValue, LogError, LogWriter, Record};
 use paxosctl_node::wire::{BalancerResponse, ClientMessage, PeerMessage, ServerMessage};
-use paxosctl_tables::ServerId;
-use paxosctl_tables::host::FaultHit;
 
 use super::balancer::{conn_id, conn_index};
 use super::disk::{DiskFaultLog, Power, SimDisk};

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::client::ClientEvent;
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::Slot;
@@ -11,7 +12,6 @@ use paxosctl_node::server::Output;
 use paxosctl_node::value::Value;
 use paxosctl_node::wal::{Log, Record, RecoveredLog};
 use paxosctl_node::wire::{ClientMessage, PeerMessage, ServerMessage};
-use paxosctl_tables::ServerId;
 
 use super::queue::{NodeIndex, ProcessRun};
 use super::server::OBSERVER;

@@ -3,11 +3,11 @@
 
 use std::fmt;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::Ballot;
 use paxosctl_node::paxos::Message;
 use paxosctl_node::wal::RecoveredLog;
 use paxosctl_node::wire::PeerMessage;
-use paxosctl_tables::ServerId;
 
 /// A kind of tampering, applied to every server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

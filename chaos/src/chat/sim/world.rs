@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use paxosctl_faults::ServerId;
+use paxosctl_faults::link::LinkRules;
 use paxosctl_node::event::{Event, NodeEvent};
 use paxosctl_node::server::Output;
-use paxosctl_tables::ServerId;
-use paxosctl_tables::link::LinkRules;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

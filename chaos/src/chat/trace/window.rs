@@ -227,5 +227,5 @@ fn is_relevant(step: &TraceStep, violation: &Violation) -> bool {
 }
 
 fn is_server(name: &str) -> bool {
-    name.parse::<paxosctl_tables::ServerId>().is_ok()
+    name.parse::<paxosctl_faults::ServerId>().is_ok()
 }

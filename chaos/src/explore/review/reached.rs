@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use paxosctl_tables::link::LinkFault;
+use paxosctl_faults::link::LinkFault;
 
 use crate::fault::stall::STALL;
 use crate::fault::{FaultEffect, FaultSpec, HealPolicy};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use paxosctl_tables::host::HostFault;
-use paxosctl_tables::internal::{AddressFault, IoFault, ServerFault};
+use paxosctl_faults::host::HostFault;
+use paxosctl_faults::internal::{AddressFault, IoFault, ServerFault};
 use paxosctl_text::{count, sanitize};
 
 use super::context::Context;

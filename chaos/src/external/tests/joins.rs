@@ -1,6 +1,6 @@
 //! The evidence that new servers have joined.
 
-use paxosctl_tables::link::{LinkFault, Rule, Side};
+use paxosctl_faults::link::{LinkFault, Rule, Side};
 
 use super::faults::{add_action, kill, kill_during};
 use super::{SyntheticRun, synthetic_run};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use paxosctl_tables::link::{LinkFault, Rule, Side};
+use paxosctl_faults::link::{LinkFault, Rule, Side};
 use serde_json::json;
 
 use super::faults::add_action;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use paxosctl_faults::ServerId;
+use paxosctl_faults::link::{LinkFault, MessageKind, Rule, Side};
 use paxosctl_judge::OrderBy;
-use paxosctl_tables::ServerId;
-use paxosctl_tables::link::{LinkFault, MessageKind, Rule, Side};
 
 use crate::history::{FaultSpan, ProcessIndex, RunRecord};
 use crate::name;

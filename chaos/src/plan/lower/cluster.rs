@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use super::{Lowering, MAX_CHAT_SERVERS, MAX_SERVERS};
 use crate::plan::error::{SourceSpan, suggest_or_list};

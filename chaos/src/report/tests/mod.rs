@@ -4,9 +4,9 @@ mod junit;
 mod markdown;
 mod timeline;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::Event;
 use paxosctl_node::value::Value;
-use paxosctl_tables::ServerId;
 
 use super::*;
 use crate::chat::check::support::*;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use paxosctl_tables::link::Rule;
+use paxosctl_faults::link::Rule;
 
 use super::holds::Hold;
 use super::rules::target_names;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_tables::internal::ServerRule;
+use paxosctl_faults::internal::ServerRule;
 
 use super::{ActionOrigin, InjectionId, Run};
 use crate::fault::DiskDamage;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_tables::internal::ServerRule;
-use paxosctl_tables::link::Rule;
+use paxosctl_faults::internal::ServerRule;
+use paxosctl_faults::link::Rule;
 
 use super::{intersection, members, rules};
 use crate::fault::{FaultEffect, FaultSpec};

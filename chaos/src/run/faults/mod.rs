@@ -18,7 +18,7 @@ mod target;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use paxosctl_tables::link::Rule;
+use paxosctl_faults::link::Rule;
 
 use holds::{Hold, Holds};
 use host::ActiveHostFaults;

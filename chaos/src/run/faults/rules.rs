@@ -1,6 +1,6 @@
 //! Translates a link fault into the nodes' link rules.
 
-use paxosctl_tables::link::{LinkFault, Rule, Side};
+use paxosctl_faults::link::{LinkFault, Rule, Side};
 
 use crate::fault::{FaultEffect, FaultSpec, ParamValue};
 use crate::name;

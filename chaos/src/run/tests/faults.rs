@@ -1,7 +1,7 @@
 //! Tests of faults that overlap, heal in any order, or have nothing to act on.
 
-use paxosctl_tables::host::HostFault;
-use paxosctl_tables::link::{Distribution, LinkFault, Side};
+use paxosctl_faults::host::HostFault;
+use paxosctl_faults::link::{Distribution, LinkFault, Side};
 
 use super::*;
 use crate::schedule::ResolvedTarget;
@@ -148,7 +148,7 @@ fn active_link_faults_apply_together() {
             distribution: Distribution::Uniform,
         }
     );
-    assert_eq!(delay.kinds, [paxosctl_tables::link::MessageKind::Accept]);
+    assert_eq!(delay.kinds, [paxosctl_faults::link::MessageKind::Accept]);
     assert_eq!(delay.on, Side::Send);
 }
 
@@ -409,7 +409,7 @@ fn a_side_that_the_plan_names_is_the_only_one() {
     assert_eq!(sides(", side: send"), [Side::Send]);
 }
 
-fn rules_text(rules: &[paxosctl_tables::link::Rule]) -> Vec<String> {
+fn rules_text(rules: &[paxosctl_faults::link::Rule]) -> Vec<String> {
     rules
         .iter()
         .map(|rule| format!("{} {}->{} {:?}", rule.id, rule.from, rule.to, rule.on))

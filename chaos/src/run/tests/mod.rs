@@ -17,8 +17,8 @@ use crate::history::{ActionLine, FaultStep};
 use crate::plan;
 use crate::under_test::{Action, ExecutionMode, NodeChange};
 use format::action_text;
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::{Event, NodeEvent};
-use paxosctl_tables::ServerId;
 
 fn parse_plan(traffic: &str, faults: &str) -> Plan {
     let text = format!(

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use paxosctl_tables::link::LinkFault;
+use paxosctl_faults::link::LinkFault;
 
 use super::trace::{Firing, Trace};
 use super::{Runner, Trial};

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use paxosctl_engine::chat::sim::SimStep;
+use paxosctl_faults::ServerId;
 use paxosctl_node::client::{ClientEvent, SessionEvent};
 use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
@@ -10,7 +11,6 @@ use paxosctl_node::paxos::{Chosen, Limits, Message};
 use paxosctl_node::value::{Command, Value};
 use paxosctl_node::wal::{Record, RecoveredLog};
 use paxosctl_node::wire::{PeerMessage, ServerMessage};
-use paxosctl_tables::ServerId;
 
 use super::audit::{Audit, DiskId};
 

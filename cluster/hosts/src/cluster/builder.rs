@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use paxosctl_tables::name::client_dir_name;
+use paxosctl_faults::name::client_dir_name;
 
 use super::node::Node;
 use super::{Cluster, ClusterError, HostGroup, Result};

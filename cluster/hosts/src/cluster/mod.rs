@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use nix::unistd::Pid;
-use paxosctl_tables::host::{LostData, UnsyncedPolicy};
+use paxosctl_faults::host::{LostData, UnsyncedPolicy};
 use tempfile::TempDir;
 
 use crate::disk::Disk;

@@ -13,7 +13,7 @@ use std::{env, iter, thread};
 
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
-use paxosctl_tables::monotonic;
+use paxosctl_faults::monotonic;
 
 use super::{ClusterError, Result};
 use crate::net::network::Network;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::PoisonError;
 
-use paxosctl_tables::link::{LinkFault, LinkRules, Rule};
+use paxosctl_faults::link::{LinkFault, LinkRules, Rule};
 
 use super::{Cluster, ClusterError, Result};
 

@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::SystemTime;
 
-use paxosctl_tables::host::{FilePattern, Flipped, LogRegion, flip, written_bytes};
+use paxosctl_faults::host::{FilePattern, Flipped, LogRegion, flip, written_bytes};
 
 use super::Disk;
 use super::copy::copy;

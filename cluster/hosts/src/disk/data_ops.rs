@@ -9,7 +9,7 @@ use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::libc;
 use nix::unistd::{Whence, lseek64};
-use paxosctl_tables::internal::fuse;
+use paxosctl_faults::internal::fuse;
 
 use super::durability::SECTOR;
 use super::filesystem::FileSystem;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_tables::host::UnsyncedPolicy;
+use paxosctl_faults::host::UnsyncedPolicy;
 use proptest::prelude::*;
 
 use super::super::model::{FileData, FileOp, Model};

@@ -14,7 +14,7 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::sys::statvfs::statvfs;
 use nix::unistd::{getegid, geteuid};
-use paxosctl_tables::host::ActiveDiskFaults;
+use paxosctl_faults::host::ActiveDiskFaults;
 
 use super::durability::{ChangeSeq, DurabilityModel};
 use super::fuse_protocol::{Attributes, DirEntry, FuseOp, Request, Response};

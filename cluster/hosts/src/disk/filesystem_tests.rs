@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use paxosctl_tables::host::{LostData, UnsyncedPolicy};
+use paxosctl_faults::host::{LostData, UnsyncedPolicy};
 use proptest::prelude::*;
 use tempfile::TempDir;
 

@@ -16,9 +16,9 @@ use std::thread;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, poll};
-use paxosctl_tables::host::ActiveDiskFaults;
-use paxosctl_tables::internal::fuse;
-use paxosctl_tables::monotonic;
+use paxosctl_faults::host::ActiveDiskFaults;
+use paxosctl_faults::internal::fuse;
+use paxosctl_faults::monotonic;
 
 use super::Disk;
 use super::filesystem::{BLOCKED, FileSystem};

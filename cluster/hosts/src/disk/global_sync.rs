@@ -13,8 +13,8 @@ use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use nix::errno::Errno;
-use paxosctl_tables::host::HostFault;
-use paxosctl_tables::internal::{ServerFault, fuse};
+use paxosctl_faults::host::HostFault;
+use paxosctl_faults::internal::{ServerFault, fuse};
 
 use super::durability::{SyncScope, WHOLE_FILE};
 use super::filesystem::FileSystem;

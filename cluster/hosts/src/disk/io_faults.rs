@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::thread;
 
 use nix::libc::SIGKILL;
+use paxosctl_faults::host::FaultHit;
+use paxosctl_faults::internal::{IoFault, ServerFault, ServerRule, fuse};
 use paxosctl_sim::guest;
-use paxosctl_tables::host::FaultHit;
-use paxosctl_tables::internal::{IoFault, ServerFault, ServerRule, fuse};
 
 use super::Disk;
 use super::filesystem::FileSystem;

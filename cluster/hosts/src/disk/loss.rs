@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use nix::libc;
-use paxosctl_tables::host::{LostData, UnsyncedPolicy};
+use paxosctl_faults::host::{LostData, UnsyncedPolicy};
 
 use super::durability::{ChangeSeq, CrashChoice, DurabilityModel, LostContents};
 use super::filesystem::{FileSystem, Undo, clear_scratch};

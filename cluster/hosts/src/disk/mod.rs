@@ -53,14 +53,14 @@ pub(crate) use global_sync::{SYNC_ALL_XATTR, poll_global_sync};
 pub use io_faults::{release_killed_threads, set_disk_rules};
 use nix::unistd::{getegid, geteuid};
 pub use observer::{FileEvent, FileOperation, HeldOperation};
-use paxosctl_sim::guest;
-use paxosctl_tables::host::{
+use paxosctl_faults::host::{
     ActiveDiskFaults, DiskHooks, FaultHit, HostFaults, LogRegion, UnsyncedPolicy,
 };
-pub use paxosctl_tables::host::{Flipped, LostData};
-use paxosctl_tables::internal::{Hold, SyncHooks, disk_faults};
-use paxosctl_tables::internal::{ServerRule, fuse};
-use paxosctl_tables::monotonic;
+pub use paxosctl_faults::host::{Flipped, LostData};
+use paxosctl_faults::internal::{Hold, SyncHooks, disk_faults};
+use paxosctl_faults::internal::{ServerRule, fuse};
+use paxosctl_faults::monotonic;
+use paxosctl_sim::guest;
 pub use recording::{CrashState, OptionalLoss, Recording, Replay};
 pub use snapshot::DiskSnapshot;
 pub(crate) use xattr::set as set_extra;
@@ -225,7 +225,7 @@ impl Disk {
         strikes
     }
 
-    /// Corrupts one written byte, chosen by [`paxosctl_tables::host::flip`]. `None` if all files are empty. No
+    /// Corrupts one written byte, chosen by [`paxosctl_faults::host::flip`]. `None` if all files are empty. No
     /// program may have files open: it would not see the change.
     ///
     /// # Errors

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use std::time::Duration;
 
-use paxosctl_tables::host::UnsyncedPolicy;
+use paxosctl_faults::host::UnsyncedPolicy;
 
 use super::durability::{
     ChangeSeq, CrashChoice, DurabilityModel, FileId, PAGE, Scenario, SyncScope, WHOLE_FILE,

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
+use paxosctl_faults::monotonic;
 use paxosctl_sim::guest;
-use paxosctl_tables::monotonic;
 
 use super::Disk;
 use super::filesystem::FileSystem;

@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use paxosctl_tables::host::UnsyncedPolicy;
+use paxosctl_faults::host::UnsyncedPolicy;
 use serde::{Deserialize, Serialize};
 
 use super::durability::{

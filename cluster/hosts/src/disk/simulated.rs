@@ -19,9 +19,9 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use paxosctl_faults::internal::{Hold, fuse};
+use paxosctl_faults::monotonic;
 use paxosctl_sim::guest::{self, Caller};
-use paxosctl_tables::internal::{Hold, fuse};
-use paxosctl_tables::monotonic;
 
 use super::filesystem::{BLOCKED, FileSystem};
 use super::fuse_protocol::{self, FuseOp, Request, Response};

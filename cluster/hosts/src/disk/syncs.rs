@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use nix::errno::Errno;
-use paxosctl_tables::host::ActiveDiskFaults;
-use paxosctl_tables::internal::fuse;
+use paxosctl_faults::host::ActiveDiskFaults;
+use paxosctl_faults::internal::fuse;
 
 use super::durability::{SyncScope, WHOLE_FILE};
 use super::filesystem::FileSystem;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use paxosctl_tables::host::MAX_WRITEBACK_DELAY;
+use paxosctl_faults::host::MAX_WRITEBACK_DELAY;
 
 use super::durability::ChangeSeq;
 

@@ -39,7 +39,6 @@ pub use error::{ImageError, ImageErrorKind};
 pub use source::Source;
 pub use stream::digest_of;
 
-
 /// Progress of fetching an image. A cached image reports none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Progress {

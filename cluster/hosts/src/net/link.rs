@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_tables::link::{
+use paxosctl_faults::link::{
     DirectedLink, LinkFault, LinkHits, LinkRules, PacketPorts, PortRange, Rule, Side, Verdict,
 };
-use paxosctl_tables::monotonic;
+use paxosctl_faults::monotonic;
 
 use super::packet;
 use super::tcp::Segment;

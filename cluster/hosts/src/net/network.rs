@@ -14,7 +14,7 @@ use std::{fmt, io};
 use nix::sys::eventfd::{EfdFlags, EventFd};
 use nix::time::{ClockId, clock_gettime};
 use nix::unistd::gettid;
-use paxosctl_tables::link::{LinkHits, LinkRules, LinkRulesError, Rule};
+use paxosctl_faults::link::{LinkHits, LinkRules, LinkRulesError, Rule};
 use paxosctl_text::sanitize;
 
 use super::dns::{Directory, LookupHits};

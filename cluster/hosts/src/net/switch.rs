@@ -21,10 +21,10 @@ use nix::sys::eventfd::EventFd;
 use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use nix::unistd;
+use paxosctl_faults::internal::{Hold, HoldQueue, LinkHolds};
+use paxosctl_faults::link::{DelayQueue, LinkHits, LinkRules, PacketPorts, Side, Verdict};
+use paxosctl_faults::monotonic;
 use paxosctl_sim::guest;
-use paxosctl_tables::internal::{Hold, HoldQueue, LinkHolds};
-use paxosctl_tables::link::{DelayQueue, LinkHits, LinkRules, PacketPorts, Side, Verdict};
-use paxosctl_tables::monotonic;
 
 use super::dns::{self, Directory, LookupHits, Zone};
 use super::link::{Link, LinkTraffic, OtherPortTraffic};

@@ -18,8 +18,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::socket::{getsockopt, sockopt};
 use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, pipe2};
+use paxosctl_faults::monotonic;
 use paxosctl_sim::guest;
-use paxosctl_tables::monotonic;
 
 use super::channel::{Channel, Received};
 use super::init_protocol::{ProgramExit, ProgramSpec, Reply, Request, Setup};

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use nix::errno::Errno;
-use paxosctl_tables::monotonic;
+use paxosctl_faults::monotonic;
 use serde::{Deserialize, Serialize};
 
 use super::procfs::Proc;

@@ -31,8 +31,8 @@ use std::os::fd::AsFd;
 use nix::errno::Errno;
 use nix::libc;
 use nix::unistd::{ForkResult, Pid, dup2_stderr, dup2_stdin, dup2_stdout, fork, getppid, setsid};
+use paxosctl_faults::host::ClockRate;
 use paxosctl_sim::guest;
-use paxosctl_tables::host::ClockRate;
 
 use super::error::{SetupFailure, SetupStep};
 use crate::disk::Disk;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicI64, AtomicU32, Ordering, fence};
 
 use nix::errno::Errno;
 use nix::libc::{self, c_int, clockid_t, timespec};
-use paxosctl_tables::host::ClockRate;
+use paxosctl_faults::host::ClockRate;
 
 use super::ClockSetting;
 use super::arch::code;

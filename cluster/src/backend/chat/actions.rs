@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use paxosctl_engine::under_test::{Action, BackendError, NodeAction, NodeChange, STOP_TIMEOUT};
-use paxosctl_tables::link::Rule;
+use paxosctl_faults::link::Rule;
 
 use super::ChatBackend;
 use super::fault_rules::{RuleUpdate, WriteFiles};
 use super::node::Node;
-use crate::program::clock::monotonic;
-use crate::program::process::wait::{ProcessMonitor, run_jobs};
-use crate::program::process::{ProcessState, SIGNAL_TIMEOUT, STDERR_FILE, last_lines};
+use crate::clock::monotonic;
+use crate::process::wait::{ProcessMonitor, run_jobs};
+use crate::process::{ProcessState, SIGNAL_TIMEOUT, STDERR_FILE, last_lines};
 
 /// Maximum time for a killed node to exit. It cannot exit while it waits for a stalled disk, and if the kill times out,
 /// nothing restarts it.

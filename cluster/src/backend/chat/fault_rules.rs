@@ -8,9 +8,9 @@ use paxosctl_node::io::RELOAD_SIGNAL;
 use super::ChatBackend;
 use super::actions::timeout_message;
 use super::node::Node;
-use crate::program::clock::monotonic;
-use crate::program::process::wait::ProcessMonitor;
-use crate::program::process::{NodeSpec, RuntimeError};
+use crate::clock::monotonic;
+use crate::process::wait::ProcessMonitor;
+use crate::process::{NodeSpec, RuntimeError};
 
 /// Time allowed for a node to load its rules.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(5);

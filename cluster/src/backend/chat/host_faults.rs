@@ -10,15 +10,15 @@ use paxosctl_engine::fault::{LogRegion, UnsyncedPolicy};
 use paxosctl_engine::under_test::{
     BackendError, Flipped, LostData, NodeAction, NodeChange, ServerDisks, written_bytes,
 };
+use paxosctl_faults::host::HostFaultRule;
 use paxosctl_hosts::Disk;
 use paxosctl_node::io::{RealDisk, forget_unsynced};
-use paxosctl_tables::host::HostFaultRule;
 
 use super::ChatBackend;
 use super::fault_rules::RuleUpdate;
 use super::log_snapshots::{lose_unsynced, roll_back, unless_missing};
 use super::node::Node;
-use crate::program::process::{MACHINE_FILE, NodeSpec, RuntimeError, replace_file};
+use crate::process::{MACHINE_FILE, NodeSpec, RuntimeError, replace_file};
 
 impl ChatBackend {
     /// Writes a server's disk and clock rules. If it never had any, removes those of an earlier cluster.

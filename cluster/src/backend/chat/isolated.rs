@@ -3,10 +3,10 @@
 
 use paxosctl_engine::history::micros;
 use paxosctl_engine::under_test::{Backend, BackendError, Observation};
-use paxosctl_tables::link::{LinkRules, Rule};
+use paxosctl_faults::link::{LinkRules, Rule};
 
 use super::ChatBackend;
-use crate::program::process::is_packet_rule;
+use crate::process::is_packet_rule;
 
 impl ChatBackend {
     /// Builds the next generation of the nodes' link rules. The switch, if any, applies its part at once.

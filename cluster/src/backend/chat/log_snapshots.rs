@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use paxosctl_engine::fault::UnsyncedPolicy;
 use paxosctl_engine::under_test::{BackendError, LostData, NodeChange, why_no_roll_back};
+use paxosctl_faults::ServerId;
 use paxosctl_node::io::{UNSYNCED_FILE, UnsyncedWrites};
-use paxosctl_tables::ServerId;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::ChatBackend;
 use super::host_faults::segments;
-use crate::program::private_fs;
-use crate::program::process::{NodeSpec, RuntimeError};
+use crate::private_fs;
+use crate::process::{NodeSpec, RuntimeError};
 
 /// The snapshot's directory, next to the server's WAL.
 const SNAPSHOT_DIR: &str = "log.copy";

@@ -12,7 +12,7 @@ use paxosctl_node::ids::Slot;
 use paxosctl_node::io::RealDisk;
 
 use super::{ChatBackend, Incoming};
-use crate::program::status_client::StatusClient;
+use crate::status_client::StatusClient;
 
 /// Timeout for each page of a live server's log.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,20 +1,20 @@
 //! Adds, removes and replaces servers: their processes, disks and addresses. The servers agree on the membership change
-//! themselves, at the request of [`crate::program::membership`].
+//! themselves, at the request of [`crate::membership`].
 
 use std::net::SocketAddr;
 use std::path::Path;
 
 use paxosctl_engine::under_test::{BackendError, ExpectedExit};
+use paxosctl_faults::ServerId;
 use paxosctl_node::io;
 use paxosctl_node::wal::DiskError;
-use paxosctl_tables::ServerId;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
 use super::ChatBackend;
 use super::log_snapshots::discard_snapshot;
-use crate::program::membership::ServerEndpoints;
-use crate::program::randomness::random_u64;
+use crate::membership::ServerEndpoints;
+use crate::randomness::random_u64;
 
 /// Prefix of a replaced WAL's directory, followed by a number.
 const REPLACED_PREFIX: &str = "log.replaced-";

@@ -30,20 +30,20 @@ use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Effect, ExecutionMode, ExitStatus, ExpectedExit,
     HostFaultTables, JobId, JobTable, NodeChange, Observation, Op, ServerDisks,
 };
+use paxosctl_faults::link::LinkRules;
 use paxosctl_node::event::{Event, NodeEvent};
 use paxosctl_node::ids::Slot;
 use paxosctl_node::io::{ADDRESSES_FILE, ClientCommand, ServerAddresses, addresses_json};
 use paxosctl_node::wire::ClusterKey;
-use paxosctl_tables::link::LinkRules;
 
-use crate::program::clock::monotonic;
-use crate::program::interrupt::Interrupt;
-use crate::program::link_counters::LinkCounters;
-use crate::program::ports::Ports;
-use crate::program::private_fs;
-use crate::program::process::cpu_wait::CpuMonitor;
-use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor, not_started};
-use crate::program::process::{
+use crate::clock::monotonic;
+use crate::interrupt::Interrupt;
+use crate::link_counters::LinkCounters;
+use crate::ports::Ports;
+use crate::private_fs;
+use crate::process::cpu_wait::CpuMonitor;
+use crate::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor, not_started};
+use crate::process::{
     EVENTS_FILE, FileWatcher, LINKS_FILE, Leftover, NodeSpec, Process, Runtime, RuntimeError,
     STDERR_FILE, Tail, last_lines, replace_file, tear_down,
 };
@@ -514,7 +514,7 @@ impl Drop for ChatBackend {
     fn drop(&mut self) {
         if let Err(leftovers) = self.tear_down() {
             for leftover in leftovers {
-                crate::program::output::note(&format!("warning: {leftover}"));
+                crate::output::note(&format!("warning: {leftover}"));
             }
         }
     }

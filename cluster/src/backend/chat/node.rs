@@ -7,8 +7,8 @@ use paxosctl_engine::under_test::{ExpectedExit, NodeState};
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::Slot;
 
-use crate::program::clock::monotonic;
-use crate::program::process::{NodeSpec, Process, ProcessState, RuntimeError};
+use crate::clock::monotonic;
+use crate::process::{NodeSpec, Process, ProcessState, RuntimeError};
 
 #[derive(Debug)]
 pub(super) struct Node {

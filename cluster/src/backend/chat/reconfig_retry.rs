@@ -8,8 +8,8 @@ use paxosctl_node::ids::Slot;
 
 use super::ChatBackend;
 use super::node::Node;
-use crate::program::clock::monotonic;
-use crate::program::membership::{MembershipGoal, MembershipView};
+use crate::clock::monotonic;
+use crate::membership::{MembershipGoal, MembershipView};
 
 /// Interval for polling the servers about a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

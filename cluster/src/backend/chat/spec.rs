@@ -6,12 +6,12 @@ use std::path::PathBuf;
 
 use paxosctl_engine::name::client_dir_name;
 use paxosctl_engine::plan::{Cluster, Load};
+use paxosctl_faults::ServerId;
 use paxosctl_node::io::ServerAddresses;
-use paxosctl_tables::ServerId;
 
-use crate::program::ports::{FixedPorts, Ports};
-use crate::program::process::{DIE_WITH_PARENT, NodeSpec};
-use crate::program::state::{SECRET_FILE, SECRET_FLAG};
+use crate::ports::{FixedPorts, Ports};
+use crate::process::{DIE_WITH_PARENT, NodeSpec};
+use crate::state::{SECRET_FILE, SECRET_FLAG};
 
 /// The balancer's node name.
 pub const BALANCER: &str = "balancer";
@@ -151,7 +151,7 @@ mod tests {
     use paxosctl_engine::plan::{Arrivals, Mix};
 
     use super::*;
-    use crate::program::cli::{Cli, CliCommand, NodeCommand};
+    use crate::cli::{Cli, CliCommand, NodeCommand};
 
     fn spec() -> ClusterSpec {
         ClusterSpec {

@@ -5,24 +5,24 @@ use std::time::Duration;
 
 use paxosctl_engine::chat::history::node_event;
 use paxosctl_engine::under_test::{BackendError, HostFaultTables};
+use paxosctl_faults::link::LinkRules;
 use paxosctl_node::event::NodeEvent;
 use paxosctl_node::paxos::Quorum;
 use paxosctl_node::wire::ClusterKey;
-use paxosctl_tables::link::LinkRules;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
 use super::preflight::{self, PreflightError};
 use super::{ChatBackend, Incoming, spec::ClusterSpec};
-use crate::program::backend::common::output_timestamps::record_run_start;
-use crate::program::clock::monotonic;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::link_counters::LinkCounters;
-use crate::program::ports::{PortError, Ports};
-use crate::program::process::wait::ProcessMonitor;
-use crate::program::process::{FileWatcher, Runtime, RuntimeError, STDERR_FILE, Tail, last_lines};
-use crate::program::state::{SecretError, load_or_create_secret};
+use crate::backend::common::output_timestamps::record_run_start;
+use crate::clock::monotonic;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::link_counters::LinkCounters;
+use crate::ports::{PortError, Ports};
+use crate::process::wait::ProcessMonitor;
+use crate::process::{FileWatcher, Runtime, RuntimeError, STDERR_FILE, Tail, last_lines};
+use crate::state::{SecretError, load_or_create_secret};
 
 /// Time allowed for the balancer and the servers to become ready, and then for each client to join.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);

@@ -2,11 +2,11 @@
 
 use paxosctl_engine::schedule::ClusterView;
 use paxosctl_engine::under_test::NodeState;
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use super::{BALANCER, ChatBackend};
-use crate::program::interrupt::Interrupt;
-use crate::program::process::{Process, tear_down};
+use crate::interrupt::Interrupt;
+use crate::process::{Process, tear_down};
 
 impl ChatBackend {
     /// Keeps the balancer and the servers running, stops the clients, and forgets the interrupt of the command that

@@ -14,7 +14,7 @@ use paxosctl_node::client::Pacer;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// Time for which a load's session holds a lock: long enough for others to contend for it.
 const LOCK_HOLD_TIME: Duration = Duration::from_millis(20);

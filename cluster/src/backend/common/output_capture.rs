@@ -21,11 +21,11 @@ use paxosctl_engine::history::output_index::starts_stack_trace;
 use paxosctl_engine::under_test::reports_fault;
 
 use super::output_timestamps::TimestampIndex;
-use crate::program::clock::monotonic;
-use crate::program::private_fs;
-use crate::program::process;
-use crate::program::redact::{LogMasker, has_passwords};
-use crate::program::sync_util::lock;
+use crate::clock::monotonic;
+use crate::private_fs;
+use crate::process;
+use crate::redact::{LogMasker, has_passwords};
+use crate::sync_util::lock;
 pub use escapes::{EscapeFilter, without_escapes};
 
 /// Bytes per read, which is the capacity of a pipe.

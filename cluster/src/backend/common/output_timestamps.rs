@@ -9,7 +9,7 @@ use std::time::Duration;
 use paxosctl_engine::history::micros;
 use paxosctl_engine::history::output_index::{IndexEntry, index_path, read_index, start_time_path};
 
-use crate::program::private_fs;
+use crate::private_fs;
 
 /// Maximum number of entries. Beyond it, every second entry is dropped.
 const MAX_ENTRIES: usize = 20_000;

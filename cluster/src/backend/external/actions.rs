@@ -2,12 +2,12 @@
 
 use nix::sys::signal::Signal;
 use paxosctl_engine::under_test::{Action, BackendError, NodeChange, Observation, Readiness};
-use paxosctl_tables::internal::ServerRule;
+use paxosctl_faults::internal::ServerRule;
 
 use super::ExternalBackend;
 use super::start::StartError;
-use crate::program::clock::monotonic;
-use crate::program::process::wait::run_jobs;
+use crate::clock::monotonic;
+use crate::process::wait::run_jobs;
 
 /// Splits a name such as `s1/redis` into node and process.
 pub(super) fn split_name(node: &str) -> (&str, Option<&str>) {

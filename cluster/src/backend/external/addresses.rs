@@ -6,12 +6,12 @@ use std::net::Ipv4Addr;
 use nix::sys::signal::Signal;
 use paxosctl_engine::record::{NameOutage, NewAddress};
 use paxosctl_engine::under_test::{BackendError, HostFaultTables};
+use paxosctl_faults::host::FaultHit;
+use paxosctl_faults::internal::{AddressFault, ServerFault, ServerRule};
 use paxosctl_hosts::internal::{LookupFault, set_directory, take_lookup_hits};
-use paxosctl_tables::host::FaultHit;
-use paxosctl_tables::internal::{AddressFault, ServerFault, ServerRule};
 
 use super::ExternalBackend;
-use crate::program::process::nth_address;
+use crate::process::nth_address;
 
 /// Third octet of the first new address. The blocks up to the probe's are free.
 const NEW_BLOCK: u8 = 50;

@@ -14,7 +14,7 @@ use paxosctl_engine::under_test::{Action, Backend, NodeChange};
 use super::ExternalBackend;
 use super::jobs::Job;
 use super::server::UnexpectedExit;
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// The least time between two starts of a server that keeps exiting, as in runit.
 const MIN_START_INTERVAL: Duration = Duration::from_secs(1);

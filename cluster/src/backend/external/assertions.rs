@@ -32,8 +32,8 @@ use self::plain_files::{MARKER, PlainFiles};
 use super::ExternalBackend;
 use super::node_map::{NodeMap, OBSERVER, OPERATOR, PROBER};
 use super::start::StartError;
-use crate::program::clock::monotonic;
-use crate::program::{private_fs, redact};
+use crate::clock::monotonic;
+use crate::{private_fs, redact};
 
 const OUTPUT_ENV: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 /// The directory of the files, beside the nodes' directories. It is not a valid node name.

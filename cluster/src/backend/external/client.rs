@@ -26,14 +26,14 @@ use super::diagnose::FLUSH_HINT;
 use super::node_map::{NodeMap, ProcessShare, READER};
 use super::sandbox::Sandbox;
 use super::start::{CLIENT_TIMEOUT, LAST_LINES, StartError};
-use crate::program::backend::common::load::CompletedOp;
-use crate::program::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
-use crate::program::clients::jsonl::{
+use crate::backend::common::load::CompletedOp;
+use crate::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
+use crate::clients::jsonl::{
     ClientLine, DYNAMIC_ADDRESSES_ENV, FINAL_READS_ENV, LOCAL_READS_ENV, Reader, SESSIONS_ENV,
     write_request,
 };
-use crate::program::clock::monotonic;
-use crate::program::process::cpu_wait;
+use crate::clock::monotonic;
+use crate::process::cpu_wait;
 use process::{ClientProcess, PendingOp};
 use session::SessionTracker;
 
@@ -337,7 +337,7 @@ impl Client {
             what: format!("the client {} is not ready", self.name),
             why: format!(
                 "`{}` did not print {{\"type\":\"ready\"}}{hint}",
-                message(&crate::program::redact::mask(&command.join(" ")))
+                message(&crate::redact::mask(&command.join(" ")))
             ),
             within: match self.gave_up() {
                 true => Duration::ZERO,

@@ -3,15 +3,15 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use crate::program::clients::probes::negative_answer;
+use crate::clients::probes::negative_answer;
 use paxosctl_engine::system::{ClientAccess, Command, Description, ProtocolSpec, ReadinessProbe};
 use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::Outcome;
 
 use super::node_map::{ExpandError, NodeMap, ProcessShare};
 use super::start::StartError;
-use crate::program::clients::login::{DATABASE_ENV, PASSWORD_ENV, USER_ENV, is_refusal};
-use crate::program::clients::tls::{CA_ENV, CERT_ENV, ENABLE_ENV, KEY_ENV, SERVER_NAME_ENV};
+use crate::clients::login::{DATABASE_ENV, PASSWORD_ENV, USER_ENV, is_refusal};
+use crate::clients::tls::{CA_ENV, CERT_ENV, ENABLE_ENV, KEY_ENV, SERVER_NAME_ENV};
 
 const HELP: &str = "\n  = help: set `user`, `password`, `database` and `tls` under `clients`, or beside `use` in a plan";
 

@@ -3,14 +3,14 @@
 
 use paxosctl_engine::record::{ClockGaps, Fact};
 use paxosctl_engine::under_test::NodeChange;
+use paxosctl_faults::host::{HostFault, HostFaultRule};
 use paxosctl_hosts::{ClockSet, ClockSetting, Host, HostError};
 use paxosctl_node::host_faults::Clock;
-use paxosctl_tables::host::{HostFault, HostFaultRule};
 
 use super::ExternalBackend;
 use super::node_map::NodeMap;
 use super::simulation::MonotonicClock;
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// The skew of a server's virtual clock, if it has one.
 #[derive(Debug)]

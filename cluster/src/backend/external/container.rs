@@ -15,7 +15,7 @@ use paxosctl_hosts::{Access, Mount, RootFs};
 use super::node_map::{NodeMap, ProcessShare};
 use super::start::StartError;
 use super::{health, secret_files};
-use crate::program::private_fs;
+use crate::private_fs;
 
 /// The directory in which paxosctl keeps clusters and runs.
 const STATE_DIR: &str = ".paxosctl";

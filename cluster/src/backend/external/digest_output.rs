@@ -6,7 +6,7 @@ use paxosctl_engine::under_test::CommandResult;
 use paxosctl_text::{message, sanitize};
 
 use super::exec::{Exec, ExecResult};
-use crate::program::clients::login::mask_output;
+use crate::clients::login::mask_output;
 
 pub(super) const MAX_BYTES: usize = 16 << 20;
 /// The file with the output of a server that differs from another, in the server's directory.

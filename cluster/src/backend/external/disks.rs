@@ -9,16 +9,16 @@ use paxosctl_engine::under_test::{
     Action, Crash, Flipped, LinkHits, LostData, NodeChange, Observation, ServerDisks,
     format_file_list,
 };
+use paxosctl_faults::host::FaultHit;
+use paxosctl_faults::internal::{IoFault, ServerFault, ServerRule};
 use paxosctl_hosts::Disk;
 use paxosctl_hosts::internal::{release_killed_threads, set_disk_rules};
-use paxosctl_tables::host::FaultHit;
-use paxosctl_tables::internal::{IoFault, ServerFault, ServerRule};
 
 use super::ExternalBackend;
 use super::events::FATAL_PANIC_DELAY;
 use super::server::UnexpectedExit;
-use crate::program::clock::monotonic;
-use crate::program::redact::{mask, mask_all};
+use crate::clock::monotonic;
+use crate::redact::{mask, mask_all};
 
 /// Reason that a fault cannot be injected into an ordinary directory.
 const NO_FAULT_DISK: &str = "it has no fault-injecting disk";

@@ -18,7 +18,7 @@ use super::file_operations::event_name;
 use super::panics;
 use super::saved_output::SavedOutput;
 use super::server::Server;
-use crate::program::redact;
+use crate::redact;
 
 /// A panic that its process outlives by less than this is the cause of the exit, and is judged with it.
 pub(super) const FATAL_PANIC_DELAY: Duration = Duration::from_secs(2);

@@ -11,8 +11,8 @@ use paxosctl_sim::guest;
 use paxosctl_text::message;
 
 use super::sandbox::{CommandHandle, Sandbox};
-use crate::program::clients::login::mask_output;
-use crate::program::clock::monotonic;
+use crate::clients::login::mask_output;
+use crate::clock::monotonic;
 
 /// Number of bytes kept from the end of the output.
 const OUTPUT_TAIL_BYTES: usize = 16 << 10;

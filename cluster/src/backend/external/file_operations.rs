@@ -78,7 +78,7 @@ impl OperationCounts {
 fn pattern(path: &Path) -> String {
     let mut glob = ".".to_owned();
     for name in path {
-        let name = crate::program::redact::mask(&name.to_string_lossy());
+        let name = crate::redact::mask(&name.to_string_lossy());
         let own = name_pattern(&name);
         glob.push('/');
         // A bare `*` would also match every other file of the directory.

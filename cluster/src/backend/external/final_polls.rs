@@ -7,8 +7,8 @@ use paxosctl_engine::workload::watch::{FinalPolls, LastAcks};
 use paxosctl_engine::workload::{Model, Outcome};
 
 use super::ExternalBackend;
-use crate::program::backend::common::load::{CompletedOp, OpSource};
-use crate::program::clock::monotonic;
+use crate::backend::common::load::{CompletedOp, OpSource};
+use crate::clock::monotonic;
 
 /// Time after `settle` for which a session's process is awaited: a poll that timed out has it replaced.
 const RESPAWN_TIMEOUT: Duration = Duration::from_secs(7);

@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::{Model, OpKind, Operation};
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use super::ExternalBackend;
 use super::client::ClientKind;
 use super::node_map::{OWN_SERVER, READER};
 use super::start::CLIENT_TIMEOUT;
 use super::worker::Worker;
-use crate::program::backend::common::load::OpSource;
-use crate::program::backend::common::load::PendingReads;
-use crate::program::clock::monotonic;
-use crate::program::output::note;
+use crate::backend::common::load::OpSource;
+use crate::backend::common::load::PendingReads;
+use crate::clock::monotonic;
+use crate::output::note;
 
 /// Number of concurrent final reads.
 const READ_CONCURRENCY: u32 = 8;

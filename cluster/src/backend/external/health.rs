@@ -15,7 +15,7 @@ use paxosctl_engine::system::{NodeOptions, ServerSpec, StartCondition};
 
 use super::node_map::NodeMap;
 use super::server::Server;
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// Docker's defaults.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(30);

@@ -11,7 +11,7 @@ use super::exec::{Exec, ExecResult};
 use super::node_map::{NodeMap, ProcessShare};
 use super::server::Server;
 use super::start::StartError;
-use crate::program::private_fs;
+use crate::private_fs;
 
 /// The file in a node's directory that collects the hooks' output.
 const LOG_FILE: &str = "post_start.log";

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use paxosctl_engine::system::HttpProbe;
 
-use crate::program::clients::login::mask_output;
-use crate::program::clock::monotonic;
+use crate::clients::login::mask_output;
+use crate::clock::monotonic;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The wait for a response before a further request, unless twice the last latency is longer.

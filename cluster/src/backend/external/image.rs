@@ -8,8 +8,8 @@ use paxosctl_engine::system::{Description, Mount, MountMode};
 use paxosctl_hosts::image::Image;
 use paxosctl_text::sanitize;
 
-use crate::program::exit::Failure;
-use crate::program::images::{local, services, without_digest};
+use crate::exit::Failure;
+use crate::images::{local, services, without_digest};
 
 /// Images by their name in the description.
 pub(super) type Images = BTreeMap<String, Image>;
@@ -25,7 +25,7 @@ pub fn pin_images(plan: &mut Plan, pinned: &[String]) -> Result<(), Failure> {
         return Ok(());
     };
     services::print_notes(description, &plan.path, &plan.source);
-    crate::program::redact::warn_about_literals(description);
+    crate::redact::warn_about_literals(description);
     paxosctl_engine::input_files::record_named_in(description);
     for name in description.images_mut() {
         let given = pinned

@@ -12,9 +12,9 @@ use paxosctl_engine::under_test::{
 use super::actions::split_name;
 use super::start::StartError;
 use super::{ExternalBackend, disks};
-use crate::program::clock::monotonic;
-use crate::program::process::SIGNAL_TIMEOUT;
-use crate::program::process::wait::survived_kill;
+use crate::clock::monotonic;
+use crate::process::SIGNAL_TIMEOUT;
+use crate::process::wait::survived_kill;
 
 /// The status of a server that has not exited yet, long after SIGKILL.
 const STILL_DYING: &str = "signal 9, still exiting";

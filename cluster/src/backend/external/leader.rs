@@ -14,7 +14,7 @@ use super::node_map::{NodeMap, OBSERVER};
 use super::sandbox::Sandbox;
 use super::server::Server;
 use super::start::StartError;
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// Interval between two queries, across all servers.
 const QUERY_INTERVAL: Duration = Duration::from_millis(200);

@@ -17,7 +17,7 @@ use paxosctl_engine::workload::Outcome;
 
 use super::node_map::NodeMap;
 use super::server::Server;
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// The assumed upper bound of the followers' election timeout.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);

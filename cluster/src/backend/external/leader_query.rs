@@ -8,8 +8,8 @@ use super::exec::{Exec, ExecResult};
 use super::leader_votes::{Answer, Effect, ProbeVote, RunState};
 use super::node_map::{NodeMap, OBSERVER};
 use super::sandbox::Sandbox;
-use crate::program::clients::login::mask_output;
-use crate::program::clock::monotonic;
+use crate::clients::login::mask_output;
+use crate::clock::monotonic;
 
 /// Effectively no timeout: the command may keep running and print each change.
 const NO_TIMEOUT: Duration = Duration::from_secs(1 << 30);

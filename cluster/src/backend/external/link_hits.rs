@@ -7,11 +7,11 @@ use std::time::Duration;
 use paxosctl_engine::name::parse_link;
 use paxosctl_engine::record::{Fact, OtherPorts};
 use paxosctl_engine::under_test::{BackendError, NodeChange, Observation};
-use paxosctl_tables::link::{LinkFault, LinkRules, Rule};
+use paxosctl_faults::link::{LinkFault, LinkRules, Rule};
 
 use super::ExternalBackend;
-use crate::program::clock::monotonic;
-use crate::program::link_counters::LinkCounters;
+use crate::clock::monotonic;
+use crate::link_counters::LinkCounters;
 
 /// Interval at which the switch's counters are read.
 const COUNT_INTERVAL: Duration = Duration::from_millis(500);

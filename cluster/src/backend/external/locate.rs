@@ -14,8 +14,8 @@ use super::leader_evidence::{LeaderProbe, Trust, is_per_server};
 use super::node_map::{NodeMap, PROBER};
 use super::positions::PositionRound;
 use super::sandbox::Sandbox;
-use crate::program::clock::monotonic;
-use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
+use crate::clock::monotonic;
+use crate::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
 
 /// Time allowed for one run of a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);

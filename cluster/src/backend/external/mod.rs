@@ -92,10 +92,10 @@ pub(crate) use super::common::final_read_ops::FinalReadOps;
 pub(crate) use super::common::load::{OpSource, RunningLoad, count as count_loads, further_writes};
 
 pub(crate) use super::common::output_capture::last_lines as last_words;
-use crate::program::clock::monotonic;
-use crate::program::interrupt::Interrupt;
-use crate::program::process::cpu_wait::{CpuLoss, CpuMonitor};
-use crate::program::process::wait::{ProcessMonitor, not_started};
+use crate::clock::monotonic;
+use crate::interrupt::Interrupt;
+use crate::process::cpu_wait::{CpuLoss, CpuMonitor};
+use crate::process::wait::{ProcessMonitor, not_started};
 use final_reads::FinalReads;
 use leader::LeaderTracker;
 use link_hits::LinkFaults;

@@ -16,17 +16,17 @@ use paxosctl_engine::system::{
 };
 
 use paxosctl_engine::workload::Model;
+use paxosctl_faults::ServerId;
 use paxosctl_hosts::{HostSpec, Program, remove_all, short_dir};
-use paxosctl_tables::ServerId;
 
 use super::client_access::tls_files;
 use super::image::Images;
-use crate::program::backend::common::programs::{program_paths, search_path};
-use crate::program::clients::answer_pointer::PointerEvidence;
-use crate::program::clients::jsonl::LEADER_KEY_ENV;
-use crate::program::process::nth_address;
-use crate::program::process::trial::is_trial;
-use crate::program::{private_fs, redact};
+use crate::backend::common::programs::{program_paths, search_path};
+use crate::clients::answer_pointer::PointerEvidence;
+use crate::clients::jsonl::LEADER_KEY_ENV;
+use crate::process::nth_address;
+use crate::process::trial::is_trial;
+use crate::{private_fs, redact};
 use bundled::BundledDir;
 
 /// Name of the client that does the final reads.

@@ -15,8 +15,8 @@ use super::exec::Exec;
 use super::node_map::OPERATOR;
 use super::sandbox::Sandbox;
 use super::{ExternalBackend, StartError, digest_output};
-use crate::program::private_fs;
-use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
+use crate::private_fs;
+use crate::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
 
 #[derive(Debug, Default)]
 pub(super) struct Operations {

@@ -7,7 +7,7 @@ use paxosctl_engine::system::Command;
 
 use super::ExternalBackend;
 use super::exec::Exec;
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// Time allowed for servers to report their replication position.
 const POSITION_TIMEOUT: Duration = Duration::from_secs(10);

@@ -14,7 +14,7 @@ use super::client::{ClientKind, OP_TIMEOUT};
 use super::roll_call::{Asker, EarlyAnswers};
 use super::start::StartError;
 use super::worker::{IdCounters, Worker};
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// The state of paxosctl's own client.
 #[derive(Debug)]

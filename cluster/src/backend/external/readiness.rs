@@ -14,8 +14,8 @@ use super::node_map::{ALL_SERVERS, NodeMap, OWN_SERVER};
 use super::server::Server;
 use super::start::StartError;
 use super::start::probe_interval;
-use crate::program::clients::login::is_refusal;
-use crate::program::clock::monotonic;
+use crate::clients::login::is_refusal;
+use crate::clock::monotonic;
 
 /// Timeout of a probe command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);

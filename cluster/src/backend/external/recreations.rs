@@ -12,7 +12,7 @@ use std::time::Duration;
 use paxosctl_engine::history::micros;
 use paxosctl_engine::record::Recreation;
 
-use crate::program::clients::creation::Creation;
+use crate::clients::creation::Creation;
 
 /// The announcements of one run. Clones share them.
 #[derive(Debug, Clone, Default)]

@@ -16,8 +16,8 @@ use paxosctl_sim::guest::is_simulated;
 
 use super::ExternalBackend;
 use super::jobs::join;
-use crate::program::process::usage::{Footprint, UsageMeter};
-use crate::program::sync_util::lock;
+use crate::process::usage::{Footprint, UsageMeter};
+use crate::sync_util::lock;
 
 /// The time between two samples, if they are only charted, and if the plan limits their growth.
 const CHART_INTERVAL: Duration = Duration::from_secs(1);

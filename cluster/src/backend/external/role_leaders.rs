@@ -14,8 +14,8 @@ use super::exec::Exec;
 use super::leader::most_voted;
 use super::leader_evidence::is_per_server;
 use super::{ExternalBackend, locate};
-use crate::program::clock::monotonic;
-use crate::program::process::trial::is_trial;
+use crate::clock::monotonic;
+use crate::process::trial::is_trial;
 
 /// The pause after a probe as a multiple of its duration, and the bounds of that pause.
 const PAUSE_FACTOR: u32 = 4;

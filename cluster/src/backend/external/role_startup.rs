@@ -10,8 +10,8 @@ use super::node_map::NodeMap;
 use super::server::Server;
 use super::start::{LEADER_TIMEOUT, StartError};
 use super::startup_progress::{NotReadyInfo, ProgressReporter};
-use crate::program::clock::monotonic;
-use crate::program::process::wait::ProcessMonitor;
+use crate::clock::monotonic;
+use crate::process::wait::ProcessMonitor;
 
 /// Pause before a command that failed is run again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

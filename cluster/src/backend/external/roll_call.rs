@@ -16,7 +16,7 @@ use super::client::ClientKind;
 use super::node_map::ProcessShare;
 use super::start::StartError;
 use super::worker::Worker;
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// Pause before a server is asked again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);

@@ -16,8 +16,8 @@ use paxosctl_hosts::{Disk, Host, HostError, Network, Program, RootFs};
 use super::node_map::NodeMap;
 use super::recreations::CreationLog;
 use super::start::{SMALL_CLUSTER, StartError};
-use crate::program::private_fs;
-use crate::program::process::file_limit;
+use crate::private_fs;
+use crate::process::file_limit;
 
 /// A node's host, initially without programs.
 #[derive(Debug)]

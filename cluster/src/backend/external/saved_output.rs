@@ -6,9 +6,7 @@ use std::path::Path;
 use memchr::{memchr, memmem, memrchr};
 use paxosctl_engine::history::output_index::read_index;
 
-use crate::program::backend::common::output_capture::{
-    ELISION_MARK, EscapeFilter, without_escapes,
-};
+use crate::backend::common::output_capture::{ELISION_MARK, EscapeFilter, without_escapes};
 
 /// The text of a log, without escape sequences.
 #[derive(Debug)]

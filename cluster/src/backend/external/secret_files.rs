@@ -15,9 +15,9 @@ use paxosctl_hosts::remove_all;
 
 use super::node_map::{NodeMap, ProcessShare};
 use super::start::StartError;
-use crate::program::output::note;
-use crate::program::private_fs;
-use crate::program::process::{DirLock, lock_dir};
+use crate::output::note;
+use crate::private_fs;
+use crate::process::{DirLock, lock_dir};
 
 /// A file that a server has made larger than this is the server's own data.
 const MAX_FILE_BYTES: u64 = 16 << 20;

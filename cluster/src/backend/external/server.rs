@@ -29,9 +29,9 @@ use super::node_map::{NodeMap, ProcessShare};
 use super::sandbox::Sandbox;
 use super::start::{LAST_LINES, StartError};
 use super::status::ProcessStatus;
-use crate::program::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
-use crate::program::clock::monotonic;
-use crate::program::private_fs;
+use crate::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
+use crate::clock::monotonic;
+use crate::private_fs;
 pub use exits::UnexpectedExit;
 
 /// Time limit of each `prepare` command, unless `within` is longer.

@@ -15,8 +15,8 @@ use super::readiness::Prober;
 use super::restart_policy::Restarts;
 use super::server::{Server, UnexpectedExit};
 use super::start::StartError;
-use crate::program::clock::monotonic;
-use crate::program::output::note;
+use crate::clock::monotonic;
+use crate::output::note;
 
 /// Delay before a failed sidecar is restarted.
 const RESTART_DELAY: Duration = Duration::from_secs(1);

@@ -6,8 +6,8 @@ use std::time::Duration;
 use paxosctl_engine::fault::monotonic_clock::MONOTONIC_CLOCK;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::EventSource;
+use paxosctl_faults::host::{ClockRate, HostFault, HostFaultRule};
 use paxosctl_sim::guest;
-use paxosctl_tables::host::{ClockRate, HostFault, HostFaultRule};
 
 use super::ExternalBackend;
 use super::node_map::NodeMap;

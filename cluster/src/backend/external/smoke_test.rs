@@ -19,9 +19,9 @@ use super::start::{CLIENT_TIMEOUT, StartError};
 use super::start_order::Policies;
 use super::startup_progress::{NotReadyInfo, ProgressReporter};
 use super::{ExternalBackend, monotonic};
-use crate::program::interrupt::Interrupt;
-use crate::program::private_fs;
-use crate::program::process::cpu_wait::CpuLoss;
+use crate::interrupt::Interrupt;
+use crate::private_fs;
+use crate::process::cpu_wait::CpuLoss;
 
 /// The node that does all operations.
 const CLIENT: &str = "ann";
@@ -234,7 +234,7 @@ impl SmokeCluster {
                 };
                 args.iter().map(quoted).collect::<Vec<_>>().join(" ")
             });
-        crate::program::redact::mask(&argv.unwrap_or_default())
+        crate::redact::mask(&argv.unwrap_or_default())
     }
 
     /// Starts all servers and runs `once_ready`. Reports progress after `report_after`, and then at growing intervals.

@@ -23,18 +23,16 @@ use super::start_order::Policies;
 use super::startup_progress::{NotReadyInfo, ProgressReporter, still_waiting};
 use super::worker::{IdCounters, Worker};
 use super::{ExternalBackend, image};
-use crate::program::backend::common::final_read_ops::FinalReadOps;
-use crate::program::backend::common::load::OpSource;
-use crate::program::backend::common::output_timestamps;
-use crate::program::backend::common::programs::{
-    missing_programs, missing_replacements, missing_text,
-};
-use crate::program::clients::login::is_refusal;
-use crate::program::clock::monotonic;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::process::file_limit;
-use crate::program::process::wait::ProcessMonitor;
+use crate::backend::common::final_read_ops::FinalReadOps;
+use crate::backend::common::load::OpSource;
+use crate::backend::common::output_timestamps;
+use crate::backend::common::programs::{missing_programs, missing_replacements, missing_text};
+use crate::clients::login::is_refusal;
+use crate::clock::monotonic;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::process::file_limit;
+use crate::process::wait::ProcessMonitor;
 
 /// Time allowed for clients to become ready.
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -222,7 +220,7 @@ impl ExternalBackend {
             return Err(StartError::Missing(missing));
         }
         let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
-        crate::program::redact::register(description);
+        crate::redact::register(description);
         let mut map = NodeMap::new(plan, description, &dir, seed);
         map.images =
             image::get(plan, description).map_err(|failure| StartError::Image(failure.into()))?;
@@ -252,8 +250,8 @@ impl ExternalBackend {
             settle_limit: plan
                 .settle
                 .min(plan.expect.converged_within.unwrap_or(plan.settle)),
-            loads: crate::program::backend::common::load::count(plan),
-            shared_keys: crate::program::backend::common::load::shared_keys(plan),
+            loads: crate::backend::common::load::count(plan),
+            shared_keys: crate::backend::common::load::shared_keys(plan),
             map,
             network,
             interrupt,

@@ -13,8 +13,8 @@ use super::server::{Server, UnexpectedExit};
 use super::start::{LAST_LINES, StartError, probe_interval};
 use super::startup_progress::ProgressReporter;
 use super::{ExternalBackend, container};
-use crate::program::backend::common::output_capture::last_lines;
-use crate::program::clock::monotonic;
+use crate::backend::common::output_capture::last_lines;
+use crate::clock::monotonic;
 
 /// Docker takes a moment to start each container, and Compose files with a plain `depends_on` rely on that.
 const HEAD_START: Duration = Duration::from_secs(1);

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::server::Server;
 use super::{ExternalBackend, container};
-use crate::program::clock::monotonic;
-use crate::program::interrupt::Interrupt;
-use crate::program::process::Identity;
+use crate::clock::monotonic;
+use crate::interrupt::Interrupt;
+use crate::process::Identity;
 
 /// Current status of a system.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -13,8 +13,8 @@ use paxosctl_text::message;
 
 use super::ExternalBackend;
 use super::server::Server;
-use crate::program::backend::common::output_capture::without_escapes;
-use crate::program::clock::monotonic;
+use crate::backend::common::output_capture::without_escapes;
+use crate::clock::monotonic;
 
 /// Bytes searched at the end of a file, for a hint.
 const SEARCHED_BYTES: u64 = 1 << 20;
@@ -114,7 +114,7 @@ impl ExternalBackend {
                 return format!(
                     "it is in {}'s file {}, but only stdout and stderr are searched: have the server log there",
                     server.name,
-                    message(&crate::program::redact::mask(&file))
+                    message(&crate::redact::mask(&file))
                 );
             }
         }

@@ -9,14 +9,14 @@ use paxosctl_engine::under_test::{
     ServerQuery,
 };
 use paxosctl_engine::workload::watch::LastAcks;
-use paxosctl_tables::internal::ServerRule;
+use paxosctl_faults::internal::ServerRule;
 
 use super::readiness::Prober;
 use super::resources::ResourceMonitor;
 use super::worker::Worker;
 use super::{ExternalBackend, OpSource};
-use crate::program::clock::monotonic;
-use crate::program::process::wait::{ProcessMonitor, not_started};
+use crate::clock::monotonic;
+use crate::process::wait::{ProcessMonitor, not_started};
 
 impl ExternalBackend {
     fn effect(&mut self, changes: Vec<NodeChange>) -> Effect {
@@ -30,7 +30,7 @@ impl ExternalBackend {
 
 impl Backend for ExternalBackend {
     fn world(&self) -> paxosctl_engine::under_test::ExecutionMode {
-        crate::program::clock::execution_mode()
+        crate::clock::execution_mode()
     }
 
     fn now(&self) -> Duration {
@@ -181,7 +181,7 @@ impl Backend for ExternalBackend {
         let since = self.ready.unwrap_or_default();
         let recreations = self.map.creations.recreations(since);
         if let Some(first) = recreations.first() {
-            crate::program::output::note(&format!("warning: {first}"));
+            crate::output::note(&format!("warning: {first}"));
         }
         Circumstances {
             recreations,

@@ -18,8 +18,8 @@ use paxosctl_text::{count, message};
 use super::ExternalBackend;
 use super::events::EventCounter;
 use super::file_operations::{OperationCounts, event_name};
-use crate::program::clock::monotonic;
-use crate::program::sync_util::lock;
+use crate::clock::monotonic;
+use crate::sync_util::lock;
 
 /// The armed triggers, shared with the disks' threads.
 #[derive(Debug, Default)]
@@ -123,7 +123,7 @@ impl State {
             armed.matches += 1;
             if armed.matches >= armed.watch.occurrence {
                 let stage = if event.is_done { "after" } else { "before" };
-                let path = crate::program::redact::mask(&event.path.to_string_lossy());
+                let path = crate::redact::mask(&event.path.to_string_lossy());
                 armed.fired = Some(Firing {
                     server: server.to_owned(),
                     text: format!("{stage} {server} {name} ./{}", message(&path)),

@@ -14,10 +14,10 @@ use serde_json::json;
 use super::client::{Client, ClientKind};
 use super::node_map::NodeMap;
 use super::start::StartError;
-use crate::program::backend::common::dequeue::is_empty_dequeue;
-use crate::program::backend::common::load::CompletedOp;
-use crate::program::backend::common::load::OpSource;
-use crate::program::redact;
+use crate::backend::common::dequeue::is_empty_dequeue;
+use crate::backend::common::load::CompletedOp;
+use crate::backend::common::load::OpSource;
+use crate::redact;
 
 /// First ID of generated operations, which the plan does not list.
 const FIRST_ID: u64 = 1 << 32;
@@ -128,7 +128,7 @@ impl Worker {
     /// Collects responses and invokes the operations that are due. `since` is the time of [`monotonic`] at which the
     /// run began.
     ///
-    /// [`monotonic`]: crate::program::clock::monotonic
+    /// [`monotonic`]: crate::clock::monotonic
     pub fn pump(
         &mut self,
         since: Duration,
@@ -139,7 +139,7 @@ impl Worker {
         let mut returned = Vec::new();
         self.client.pump(map, &mut returned);
         self.record_completions(returned, since, inbox);
-        let now = crate::program::clock::monotonic();
+        let now = crate::clock::monotonic();
         let mut begun = false;
         while self.client.is_free()
             && let Some((session, id, operation)) = self
@@ -169,7 +169,7 @@ impl Worker {
         if !is_out && self.outage.is_none() {
             return;
         }
-        let now_us = micros(crate::program::clock::monotonic().saturating_sub(since));
+        let now_us = micros(crate::clock::monotonic().saturating_sub(since));
         let index = self.outage.unwrap_or_else(|| {
             outages.push(ClientOutage {
                 client: self.client.name.clone(),
@@ -210,7 +210,7 @@ impl Worker {
         since: Duration,
         inbox: &mut Vec<Observation>,
     ) {
-        let at_us = micros(crate::program::clock::monotonic().saturating_sub(since));
+        let at_us = micros(crate::clock::monotonic().saturating_sub(since));
         if !returned.is_empty() {
             paxosctl_sim::guest::tick();
         }

@@ -6,13 +6,13 @@ use nix::sys::signal::Signal;
 use paxosctl_engine::under_test::{
     Action, BackendError, ExitStatus, ExpectedExit, NodeAction, NodeChange, Observation,
 };
-use paxosctl_tables::link::{LinkRules, Rule};
+use paxosctl_faults::link::{LinkRules, Rule};
 
 use super::MaelstromBackend;
 use super::start::Handshake;
-use crate::program::clock::monotonic;
-use crate::program::process::SIGNAL_TIMEOUT;
-use crate::program::process::wait::{run_jobs, survived_kill};
+use crate::clock::monotonic;
+use crate::process::SIGNAL_TIMEOUT;
+use crate::process::wait::{run_jobs, survived_kill};
 
 /// Time allowed for a node to stop gracefully.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);

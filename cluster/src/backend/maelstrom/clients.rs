@@ -15,7 +15,7 @@ use super::message::Message;
 use super::network::RoutedMessage;
 use super::protocol::{self, Completion};
 use super::task::Task;
-use crate::program::backend::common::load::{CompletedOp, OpSource};
+use crate::backend::common::load::{CompletedOp, OpSource};
 
 /// Time after which an operation without a response is indeterminate, as in Maelstrom. Clients of `lin-kv` instead wait
 /// for a multiple of the latency, with a minimum.

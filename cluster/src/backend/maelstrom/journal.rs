@@ -10,7 +10,7 @@ use paxosctl_engine::history::micros;
 
 use super::message::Message;
 use super::network::RoutedMessage;
-use crate::program::private_fs;
+use crate::private_fs;
 
 /// For a longer message, only its type and length are recorded.
 const MAX_MESSAGE_BYTES: usize = 2048;

@@ -39,12 +39,12 @@ use paxosctl_engine::under_test::{
 use paxosctl_engine::workload::{Model, OpGenerator, Operation};
 use paxosctl_text as text;
 
-use crate::program::backend::common::final_read_ops::FinalReadOps;
-use crate::program::backend::common::load::{OpSource, RunningLoad};
-use crate::program::interrupt::Interrupt;
-use crate::program::link_counters::LinkCounters;
-use crate::program::process::cpu_wait::CpuMonitor;
-use crate::program::process::wait::ProcessMonitor;
+use crate::backend::common::final_read_ops::FinalReadOps;
+use crate::backend::common::load::{OpSource, RunningLoad};
+use crate::interrupt::Interrupt;
+use crate::link_counters::LinkCounters;
+use crate::process::cpu_wait::CpuMonitor;
+use crate::process::wait::ProcessMonitor;
 use clients::Clients;
 use malformed::MalformedResponses;
 use message::Message;
@@ -401,7 +401,7 @@ impl ProcessMonitor for MaelstromBackend {
 
 impl Backend for MaelstromBackend {
     fn world(&self) -> paxosctl_engine::under_test::ExecutionMode {
-        crate::program::clock::execution_mode()
+        crate::clock::execution_mode()
     }
 
     fn now(&self) -> Duration {

@@ -16,9 +16,9 @@ use paxosctl_engine::under_test::{ExpectedExit, NodeState};
 
 use super::reaper::GuardedProcess;
 use super::time_skip::{IdleSnapshot, idle_snapshot};
-use crate::program::backend::common::output_capture::{OutputCapture, OutputLog};
-use crate::program::backend::external::{StartError, last_words};
-use crate::program::private_fs;
+use crate::backend::common::output_capture::{OutputCapture, OutputLog};
+use crate::backend::external::{StartError, last_words};
+use crate::private_fs;
 
 /// Bytes per read from a node.
 const CHUNK_BYTES: usize = 64 << 10;

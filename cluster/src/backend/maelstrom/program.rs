@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use paxosctl_engine::plan::shell_path;
 use paxosctl_engine::system::{Command, Description};
 
-use crate::program::backend::common::programs::{find_program, search_path};
-use crate::program::backend::external::StartError;
+use crate::backend::common::programs::{find_program, search_path};
+use crate::backend::external::StartError;
 
 /// Number of bytes inspected at the start of a program.
 const HEAD_BYTES: u64 = 4096;
@@ -52,7 +52,7 @@ pub fn argv(description: Option<&Description>) -> Result<Vec<OsString>, StartErr
     let reason = match program.metadata() {
         Err(error) => format!("cannot run {path}: {error}"),
         Ok(file) if file.is_dir() => format!("cannot run {path}: it is a directory"),
-        Ok(_) if !crate::program::backend::common::programs::is_program(&program) => {
+        Ok(_) if !crate::backend::common::programs::is_program(&program) => {
             format!(
                 "cannot run {path}: it is not executable; to fix it: `chmod +x {}`",
                 shell_path(&program)

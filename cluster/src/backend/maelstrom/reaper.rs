@@ -5,7 +5,7 @@
 //! guard, even when orphaned. When paxosctl exits in any way, the guard's connection to it closes, and the guard kills
 //! all its descendants before it exits.
 
-use crate::program::backend::common::programs::unhosted_command;
+use crate::backend::common::programs::unhosted_command;
 use std::ffi::{CString, OsString};
 use std::fs;
 use std::io::{self, ErrorKind, Read, Write};
@@ -75,7 +75,7 @@ impl GuardedProcess {
                 Ok(())
             });
         }
-        crate::program::process::file_limit::restore_on_exec(&mut command);
+        crate::process::file_limit::restore_on_exec(&mut command);
         let mut guard = command.spawn()?;
         drop(other);
         control.set_nonblocking(true)?;

@@ -19,13 +19,13 @@ use super::node::Node;
 use super::program::argv;
 use super::services::Services;
 use super::{MaelstromBackend, POLL_INTERVAL};
-use crate::program::backend::common::final_read_ops::FinalReadOps;
-use crate::program::backend::external::{StartError, count_loads};
-use crate::program::clock::monotonic;
-use crate::program::interrupt::Interrupt;
-use crate::program::link_counters::LinkCounters;
-use crate::program::process::wait::ProcessMonitor;
-use crate::program::state::MESSAGES_FILE;
+use crate::backend::common::final_read_ops::FinalReadOps;
+use crate::backend::external::{StartError, count_loads};
+use crate::clock::monotonic;
+use crate::interrupt::Interrupt;
+use crate::link_counters::LinkCounters;
+use crate::process::wait::ProcessMonitor;
+use crate::state::MESSAGES_FILE;
 
 /// Time allowed for responding to `init` once the node has read it, as in Maelstrom.
 const INIT_TIMEOUT: Duration = Duration::from_secs(10);

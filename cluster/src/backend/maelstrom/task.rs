@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use paxosctl_engine::workload::{Operation, Outcome};
 
-use crate::program::backend::common::load::{CompletedOp, OpSource};
+use crate::backend::common::load::{CompletedOp, OpSource};
 
 /// Maximum number of attempts for a final read that gets no response.
 const MAX_READ_ATTEMPTS: u32 = 3;

@@ -16,7 +16,7 @@ use nix::unistd::Pid;
 
 use super::MaelstromBackend;
 use super::node::Node;
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// Interval for checking whether the nodes are idle.
 pub const IDLE_POLL_INTERVAL: Duration = Duration::from_micros(20);

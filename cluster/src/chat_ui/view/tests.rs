@@ -1,5 +1,5 @@
 use super::*;
-use crate::program::chat_ui::command::HistoryRange;
+use crate::chat_ui::command::HistoryRange;
 use paxosctl_node::ids::Slot;
 use paxosctl_node::value::Command;
 

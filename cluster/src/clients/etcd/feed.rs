@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 
 use super::watch::{METHOD, PREFIX, WatchStream, key_name};
 use super::{Etcd, KeyValue, RANGE, base64, bytes, call, prefix_range, value};
-use crate::program::clients::args::Reads;
-use crate::program::clients::etcd_client::EtcdClient;
-use crate::program::clients::grpc::GrpcStream;
-use crate::program::clients::stream::{BufferedStream, OpError, protocol_error};
-use crate::program::clients::value_codec::encode_value;
+use crate::clients::args::Reads;
+use crate::clients::etcd_client::EtcdClient;
+use crate::clients::grpc::GrpcStream;
+use crate::clients::stream::{BufferedStream, OpError, protocol_error};
+use crate::clients::value_codec::encode_value;
 
 /// Puts or deletes a key. Returns the revision, or `null` if there was nothing to delete.
 pub async fn send(

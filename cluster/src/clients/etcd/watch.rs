@@ -9,10 +9,10 @@ use paxosctl_engine::workload::watch::{Batch, Event, Poll, Watch};
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
-use crate::program::clients::grpc::GrpcStream;
-use crate::program::clients::protobuf::{Message, bytes_field, number_field};
-use crate::program::clients::stream::{OpError, excerpt, protocol_error};
-use crate::program::clients::value_codec::decode_value;
+use crate::clients::grpc::GrpcStream;
+use crate::clients::protobuf::{Message, bytes_field, number_field};
+use crate::clients::stream::{OpError, excerpt, protocol_error};
+use crate::clients::value_codec::decode_value;
 
 pub const METHOD: &str = "/etcdserverpb.Watch/Watch";
 /// The prefix of the workload's keys, and the first key after them.

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::watch::{METHOD, WatchStream, field::*};
-use crate::program::clients::address::Address;
-use crate::program::clients::grpc::{GrpcStream, frame};
-use crate::program::clients::protobuf::{bytes_field, number_field};
-use crate::program::clients::stream::OpError;
-use crate::program::clients::stream::played::with_connection;
+use crate::clients::address::Address;
+use crate::clients::grpc::{GrpcStream, frame};
+use crate::clients::protobuf::{bytes_field, number_field};
+use crate::clients::stream::OpError;
+use crate::clients::stream::played::with_connection;
 
 const ALL: u64 = u64::MAX;
 

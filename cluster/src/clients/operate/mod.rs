@@ -18,8 +18,8 @@ use tokio::time::timeout;
 use super::address::Address;
 use super::stream::OpError;
 use super::{found, tls};
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::{note, print};
+use crate::exit::{Exit, Failure};
+use crate::output::{note, print};
 
 /// Time limit of a whole action.
 const TIMEOUT: Duration = Duration::from_secs(25);

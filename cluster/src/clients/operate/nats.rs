@@ -13,7 +13,7 @@ use super::super::nats::{PASSWORD_ENV, USER_ENV};
 use super::super::nats_client::NatsClient;
 use super::super::stream::{BufferedStream, OpError, protocol_error};
 use super::{NO_REPLICA, Report, SERVER_TIMEOUT, failed, items, text, through_any, within};
-use crate::program::randomness::random_u64;
+use crate::randomness::random_u64;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub enum Action {

@@ -14,7 +14,7 @@ use rustls::{
     ClientConfig, ClientConnection, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
 };
 
-use crate::program::clients::login::{TLS_REFUSED, variable};
+use crate::clients::login::{TLS_REFUSED, variable};
 
 /// Turns TLS on if it is `1`. Each of the other variables does so too.
 pub const ENABLE_ENV: &str = "PAXOSCTL_TLS";

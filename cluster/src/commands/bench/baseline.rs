@@ -2,9 +2,9 @@
 
 use super::cluster::System;
 use super::etcd::Program;
-use crate::program::backend::common::programs::search_path;
-use crate::program::cli::{Baseline, CompareArgs};
-use crate::program::exit::Failure;
+use crate::backend::common::programs::search_path;
+use crate::cli::{Baseline, CompareArgs};
+use crate::exit::Failure;
 
 /// Returns the built-in cluster, followed by the requested baselines.
 ///

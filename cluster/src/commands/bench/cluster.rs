@@ -8,9 +8,9 @@ use super::etcd::{self, Etcd};
 use super::load::{LoadTotals, RunningLoad};
 use super::nodes::ChatCluster;
 use super::row::LoadShape;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::process::{ProcStat, Process};
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::process::{ProcStat, Process};
 
 /// The system to benchmark.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::program::exit::Failure;
+use crate::exit::Failure;
 
 /// About the size of the WAL record for one message.
 const RECORD: [u8; 128] = [b'x'; 128];

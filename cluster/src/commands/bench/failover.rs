@@ -9,12 +9,12 @@ use super::baseline;
 use super::cluster::{Cluster, System};
 use super::load::RunningLoad;
 use super::row::{self, LoadShape, format_time};
-use crate::program::cli::FailoverArgs;
-use crate::program::clock::monotonic;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{note, print, wide_columns};
-use crate::program::state::bench_dir::WorkDir;
+use crate::cli::FailoverArgs;
+use crate::clock::monotonic;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::{note, print, wide_columns};
+use crate::state::bench_dir::WorkDir;
 
 /// Duration of fault-free load before each kill.
 const STEADY_PERIOD: Duration = Duration::from_secs(1);

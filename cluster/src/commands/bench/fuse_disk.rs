@@ -9,10 +9,10 @@ use super::disk::{self, SyncLatency};
 use super::etcd;
 use super::placement::{Hosting, Placement, SYNC_NODE};
 use super::row::{self, format_time};
-use crate::program::cli::BenchDiskArgs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::{note, print, wide_columns};
-use crate::program::state::bench_dir::WorkDir;
+use crate::cli::BenchDiskArgs;
+use crate::exit::{Exit, Failure};
+use crate::output::{note, print, wide_columns};
+use crate::state::bench_dir::WorkDir;
 
 /// One metric on both disks, as medians over all rounds.
 #[derive(Debug, Serialize)]

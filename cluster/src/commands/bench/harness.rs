@@ -15,11 +15,11 @@ use paxosctl_judge::txn::Model;
 use serde::Serialize;
 
 use super::row;
-use crate::program::cli::{BenchCheckArgs, BenchSimArgs};
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{note, print};
-use crate::program::state::bench_dir::WorkDir;
+use crate::cli::{BenchCheckArgs, BenchSimArgs};
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::{note, print};
+use crate::state::bench_dir::WorkDir;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

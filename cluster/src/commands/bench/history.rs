@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 use serde::Serialize;
 
 use super::cluster::Cluster;
 use super::load::RunningLoad;
 use super::nodes::ChatCluster;
 use super::row::{self, LoadShape, format_time};
-use crate::program::cli::HistoryArgs;
-use crate::program::clock::monotonic;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::print;
-use crate::program::state::bench_dir::WorkDir;
+use crate::cli::HistoryArgs;
+use crate::clock::monotonic;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::print;
+use crate::state::bench_dir::WorkDir;
 
 /// Number of steps in which the history is filled. Each prints a line.
 const FILL_STEPS: u64 = 10;

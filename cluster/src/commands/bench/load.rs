@@ -15,12 +15,12 @@ use tokio::sync::watch;
 
 use super::row::LoadShape;
 use super::stats::LoadStats;
-use crate::program::clock::monotonic;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::process::ProcStat;
-use crate::program::randomness::random_u64;
-use crate::program::sync_util::lock;
+use crate::clock::monotonic;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::process::ProcStat;
+use crate::randomness::random_u64;
+use crate::sync_util::lock;
 
 /// Interval at which waits check for an interrupt.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 use super::etcd;
 use super::load::RunningLoad;
 use super::row::{self, LoadShape};
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::print;
-use crate::program::state::read_secret;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::print;
+use crate::state::read_secret;
 
 /// Period excluded from the measurement, starting once every client has had an acknowledgement.
 const WARM_UP: Duration = Duration::from_secs(1);

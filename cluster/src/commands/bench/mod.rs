@@ -25,10 +25,10 @@ mod throughput;
 
 pub use peer_server::serve_in_host;
 
-use crate::program::cli::{BenchArgs, BenchCommand};
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::note;
+use crate::cli::{BenchArgs, BenchCommand};
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::note;
 
 /// Runs the selected benchmark and prints the results.
 ///

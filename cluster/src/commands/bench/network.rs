@@ -13,13 +13,13 @@ use serde::Serialize;
 use super::cluster::System;
 use super::row::{self, format_time};
 use super::{etcd, peer_server, rates};
-use crate::program::backend::common::programs::search_path;
-use crate::program::cli::BenchNetworkArgs;
-use crate::program::clock::monotonic;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{print, wide_columns};
-use crate::program::state::bench_dir::WorkDir;
+use crate::backend::common::programs::search_path;
+use crate::cli::BenchNetworkArgs;
+use crate::clock::monotonic;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::{print, wide_columns};
+use crate::state::bench_dir::WorkDir;
 
 const PORT: u16 = 80;
 /// Time allowed for the peer to start listening.

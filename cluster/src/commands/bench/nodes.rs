@@ -5,24 +5,22 @@ use std::path::Path;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use paxosctl_faults::ServerId;
 use paxosctl_node::io::{ColdRead, measure_cold_read};
 use paxosctl_node::wire::{ClusterKey, ServerStatus};
-use paxosctl_tables::ServerId;
 
 use super::cluster::{Cluster, CpuUsage, Sample, cpu_time, kill};
 use super::load::{LoadTotals, RunningLoad};
 use super::row::LoadShape;
-use crate::program::backend::chat::{BALANCER, ChatBackend, ClusterSpec, HandedOver};
-use crate::program::clock::monotonic;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::output::note;
-use crate::program::ports::Ports;
-use crate::program::process::{
-    MemoryUsage, NodeSpec, Process, Runtime, STDERR_FILE, last_lines, tear_down,
-};
-use crate::program::randomness::random_u64;
-use crate::program::status_client::StatusClient;
+use crate::backend::chat::{BALANCER, ChatBackend, ClusterSpec, HandedOver};
+use crate::clock::monotonic;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::output::note;
+use crate::ports::Ports;
+use crate::process::{MemoryUsage, NodeSpec, Process, Runtime, STDERR_FILE, last_lines, tear_down};
+use crate::randomness::random_u64;
+use crate::status_client::StatusClient;
 
 /// Timeout of a status request. Under full load the response is slow.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(10);

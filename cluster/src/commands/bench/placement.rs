@@ -13,18 +13,18 @@ use super::cluster::System;
 use super::etcd;
 use super::load_process::{LoadJob, LoadTarget, Rate};
 use super::row;
-use crate::program::backend::chat::{ChatBackend, ClusterSpec, HandedOver};
-use crate::program::clock::monotonic;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::output::note;
-use crate::program::ports::{FixedPorts, Ports};
-use crate::program::process::{
+use crate::backend::chat::{ChatBackend, ClusterSpec, HandedOver};
+use crate::clock::monotonic;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::output::note;
+use crate::ports::{FixedPorts, Ports};
+use crate::process::{
     EVENTS_FILE, NodeHosts, NodeSpec, Process, Runtime, STDERR_FILE, last_lines, tear_down,
 };
-use crate::program::randomness::random_u64;
-use crate::program::state::SECRET_FILE;
-use crate::program::state::bench_dir::WorkDir;
+use crate::randomness::random_u64;
+use crate::state::SECRET_FILE;
+use crate::state::bench_dir::WorkDir;
 
 const SERVERS: u16 = 3;
 /// The server in whose directory sync latency is measured.

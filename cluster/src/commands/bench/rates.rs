@@ -6,11 +6,11 @@ use super::cluster::System;
 use super::load_process::Rate;
 use super::placement::{Hosting, Placement};
 use super::row::{self, format_time};
-use crate::program::cli::BenchNetworkArgs;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{note, print, wide_columns};
-use crate::program::state::bench_dir::WorkDir;
+use crate::cli::BenchNetworkArgs;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::output::{note, print, wide_columns};
+use crate::state::bench_dir::WorkDir;
 
 /// One system on both networks, as medians over all rounds.
 #[derive(Debug, Clone, Serialize)]

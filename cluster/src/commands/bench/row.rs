@@ -7,8 +7,8 @@ use serde::Serialize;
 
 use super::disk::SyncLatency;
 use super::stats::Measurement;
-use crate::program::exit::Failure;
-use crate::program::output::wide_columns;
+use crate::exit::Failure;
+use crate::output::wide_columns;
 
 /// One measurement.
 #[derive(Debug, Clone, Serialize)]

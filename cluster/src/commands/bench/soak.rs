@@ -16,14 +16,14 @@ use super::cluster::Cluster;
 use super::load::RunningLoad;
 use super::nodes::{ChatCluster, Usage};
 use super::row::{self, LoadShape, format_time};
-use crate::program::cli::SoakArgs;
-use crate::program::clock::monotonic;
-use crate::program::commands::log_compare;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{note, print};
-use crate::program::randomness::default_seed;
-use crate::program::state::bench_dir::WorkDir;
+use crate::cli::SoakArgs;
+use crate::clock::monotonic;
+use crate::commands::log_compare;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::{note, print};
+use crate::randomness::default_seed;
+use crate::state::bench_dir::WorkDir;
 
 /// Delay between the end of one fault and the next, in milliseconds.
 const FAULT_GAP_MS: std::ops::Range<u64> = 500..3000;

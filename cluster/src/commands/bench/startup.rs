@@ -5,11 +5,11 @@ use serde::Serialize;
 use super::cluster::Cluster;
 use super::nodes::ChatCluster;
 use super::row::{self, format_time};
-use crate::program::cli::StartupArgs;
-use crate::program::clock::monotonic;
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::{print, wide_columns};
-use crate::program::state::bench_dir::WorkDir;
+use crate::cli::StartupArgs;
+use crate::clock::monotonic;
+use crate::exit::{Exit, Failure};
+use crate::output::{print, wide_columns};
+use crate::state::bench_dir::WorkDir;
 
 /// Startup or shutdown times of all rounds, in milliseconds.
 #[derive(Debug, Clone, PartialEq, Serialize)]

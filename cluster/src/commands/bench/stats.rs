@@ -5,7 +5,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use paxosctl_node::io::AckSample;
 
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// Acknowledgements so far, and the latencies within the measurement window.
 #[derive(Debug)]

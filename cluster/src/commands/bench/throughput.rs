@@ -7,11 +7,11 @@ use super::baseline;
 use super::cluster::System;
 use super::disk;
 use super::row::{self, LoadShape, Round, Row};
-use crate::program::cli::ThroughputArgs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{note, print};
-use crate::program::state::bench_dir::WorkDir;
+use crate::cli::ThroughputArgs;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::{note, print};
+use crate::state::bench_dir::WorkDir;
 
 /// Period excluded from the measurement, starting once every client has had an acknowledgement.
 const WARM_UP: Duration = Duration::from_secs(1);

@@ -13,9 +13,9 @@ use paxosctl_judge::txn::Level;
 use super::OutputStyle;
 use super::input::Input;
 use super::operations::OperationsRequest;
-use crate::program::cli::{CheckArgs, HistoryModel};
-use crate::program::commands::check_run;
-use crate::program::exit::{Exit, Failure};
+use crate::cli::{CheckArgs, HistoryModel};
+use crate::commands::check_run;
+use crate::exit::{Exit, Failure};
 
 /// A run's checks, for a file that may be an export.
 #[derive(Debug)]

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use paxosctl_judge::linearizability::ImportError;
 use paxosctl_judge::workloads::{NemesisOp, nemesis_ops};
 
-use crate::program::cli::CheckArgs;
-use crate::program::exit::Failure;
+use crate::cli::CheckArgs;
+use crate::exit::Failure;
 
 /// This many bytes are read regardless of the deadline, so that a budget of 0 s still checks a short history.
 const MIN_READ_BYTES: usize = 4 << 20;

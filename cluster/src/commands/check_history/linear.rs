@@ -10,8 +10,8 @@ use super::exported::RunChecks;
 use super::input::{Input, Limits, ReadError};
 use super::reports::CountedReport;
 use super::{OutputStyle, reports};
-use crate::program::cli::{CheckArgs, HistoryModel, Report};
-use crate::program::exit::{Exit, Failure};
+use crate::cli::{CheckArgs, HistoryModel, Report};
+use crate::exit::{Exit, Failure};
 
 #[derive(Debug)]
 pub struct LinearRequest {

@@ -13,9 +13,9 @@ use std::path::{Path, PathBuf};
 use paxosctl_engine::plan::shell_path;
 use paxosctl_judge::txn;
 
-use crate::program::cli::{CheckArgs, HistoryModel, Output, Report, ReportKind};
-use crate::program::exit::{Exit, Failure};
-use crate::program::state::output_dir::is_free_for_page;
+use crate::cli::{CheckArgs, HistoryModel, Output, Report, ReportKind};
+use crate::exit::{Exit, Failure};
+use crate::state::output_dir::is_free_for_page;
 use input::Input;
 use linear::LinearRequest;
 use operations::OperationsRequest;

@@ -8,11 +8,11 @@ use paxosctl_engine::workload::{Model, Workload};
 
 use super::input::{Input, Limits, ReadError};
 use super::{OutputStyle, reports};
-use crate::program::cli::CheckArgs;
-use crate::program::commands::check_run::{self, CheckedRun};
-use crate::program::commands::reporting::Reports;
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::note;
+use crate::cli::CheckArgs;
+use crate::commands::check_run::{self, CheckedRun};
+use crate::commands::reporting::Reports;
+use crate::exit::{Exit, Failure};
+use crate::output::note;
 
 /// Fixed table style for stderr, whether or not it is a terminal.
 const STDERR_STYLE: TerminalStyle = TerminalStyle {

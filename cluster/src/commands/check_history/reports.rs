@@ -10,11 +10,11 @@ use paxosctl_text::{escape_ci_commands, sanitize};
 use serde::Serialize;
 
 use super::OutputStyle;
-use crate::program::cli::{Report, ReportKind};
-use crate::program::commands::github::GitHub;
-use crate::program::commands::reporting::write;
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::{note, show, width};
+use crate::cli::{Report, ReportKind};
+use crate::commands::github::GitHub;
+use crate::commands::reporting::write;
+use crate::exit::{Exit, Failure};
+use crate::output::{note, show, width};
 
 /// Width of a table written to a file.
 const FILE_WIDTH: u16 = 120;

@@ -11,9 +11,9 @@ use super::exported::RunChecks;
 use super::input::{Input, Limits, ReadError};
 use super::reports::CountedReport;
 use super::{OutputStyle, reports};
-use crate::program::cli::{CheckArgs, HistoryModel, Report};
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::note;
+use crate::cli::{CheckArgs, HistoryModel, Report};
+use crate::exit::{Exit, Failure};
+use crate::output::note;
 
 #[derive(Debug)]
 pub struct TransactionsRequest {

@@ -27,22 +27,22 @@ use self::record::{Recorder, Run};
 use super::check_run;
 use super::reporting::Reports;
 use super::run::save;
-use crate::program::backend::external::{SmokeCluster, check_pinned, pin_images};
-use crate::program::cli::CrashArgs;
-use crate::program::crash::{
+use crate::backend::external::{SmokeCluster, check_pinned, pin_images};
+use crate::cli::CrashArgs;
+use crate::crash::{
     AckedState, Cause, CrashContext, CrashFinding, Exploration, ExploreBudget, RecordedRun,
     ScratchDir, check_kills, explore_crash_states, extend_loads, further_length, load_end,
     recording_plan,
 };
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::note;
-use crate::program::private_fs;
-use crate::program::process::file_limit;
-use crate::program::progress::ProgressBoard;
-use crate::program::randomness::default_seed;
-use crate::program::state::output_dir::{self, OutputDir};
-use crate::program::state::{RunDir, RunLocation, home};
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::note;
+use crate::private_fs;
+use crate::process::file_limit;
+use crate::progress::ProgressBoard;
+use crate::randomness::default_seed;
+use crate::state::output_dir::{self, OutputDir};
+use crate::state::{RunDir, RunLocation, home};
 
 /// Interval between progress lines when there is no progress bar.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);

@@ -29,14 +29,14 @@ use super::super::check_run;
 use super::super::event_format::count;
 use super::super::run::save;
 use super::service::Service;
-use crate::program::backend::external::{ExternalBackend, InitialData, SmokeCluster};
-use crate::program::crash::{
+use crate::backend::external::{ExternalBackend, InitialData, SmokeCluster};
+use crate::crash::{
     AckedState, RecordedRun, extend_loads, load_end, min_writes, needed_length, postpone_kill,
 };
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::progress::ProgressBoard;
-use crate::program::state::RunDir;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::progress::ProgressBoard;
+use crate::state::RunDir;
 
 /// Time for which each repeated recording continues past the point at which the servers were ready in the previous one.
 /// The margins grow, because a server may be ready long before it acknowledges anything.

@@ -8,8 +8,8 @@ use paxosctl_judge::workloads::Amount;
 use paxosctl_text::sanitize;
 
 use super::super::event_format::count;
-use crate::program::crash::{Cause, CrashFinding, Exploration, FailureKind, LossTest};
-use crate::program::redact::{mask, mask_all};
+use crate::crash::{Cause, CrashFinding, Exploration, FailureKind, LossTest};
+use crate::redact::{mask, mask_all};
 
 /// The check's name.
 const POWER_CUTS: &str = "power-cuts";

@@ -15,8 +15,8 @@ use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 
 use super::job::{Job, charge};
-use crate::program::process::cpu_wait::{MachineTicks, machine_ticks};
-use crate::program::process::file_limit;
+use crate::process::cpu_wait::{MachineTicks, machine_ticks};
+use crate::process::file_limit;
 
 /// The share of the cores that the runs should use. The rest absorbs bursts, such as several clusters starting at once.
 const CPU_TARGET: f64 = 0.75;
@@ -232,7 +232,7 @@ fn cpu_time() -> Duration {
 }
 
 /// The bytes that can be allocated without swapping, within this process's control group if that has a limit.
-pub(in crate::program::commands) fn available_memory() -> Option<u64> {
+pub(in crate::commands) fn available_memory() -> Option<u64> {
     let field = |path: &str, name: &str| -> Option<u64> {
         let text = fs::read_to_string(path).ok()?;
         let rest = text.lines().find_map(|line| line.strip_prefix(name))?;

@@ -13,10 +13,10 @@ use super::super::run::deterministic::CoverageUse;
 use super::super::run::unattended;
 use super::session::Session;
 use super::storage;
-use crate::program::backend::external::simulation::real_time_refusal;
-use crate::program::exit::Failure;
-use crate::program::plans;
-use crate::program::state::{Execution, RunDir};
+use crate::backend::external::simulation::real_time_refusal;
+use crate::exit::Failure;
+use crate::plans;
+use crate::state::{Execution, RunDir};
 
 /// Runs in real time end at the first failure.
 const MAX_REAL_RUNS: u32 = 3;

@@ -14,10 +14,10 @@ use paxosctl_engine::under_test::ExecutionMode;
 use super::super::check_run::CheckedRun;
 use super::super::run::deterministic::CoverageUse;
 use super::super::run::unattended;
-use crate::program::backend::external::file_operations;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::progress::Gauge;
+use crate::backend::external::file_operations;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::progress::Gauge;
 
 /// A run that has not ended this long after its last heal counts as waiting.
 const USUAL_RECOVERY: Duration = Duration::from_secs(4);

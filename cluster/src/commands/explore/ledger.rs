@@ -8,7 +8,7 @@ use paxosctl_engine::explore::Ledger;
 use paxosctl_text::decode;
 
 use super::report::{read_below, replace};
-use crate::program::exit::Failure;
+use crate::exit::Failure;
 
 pub(super) const FILE: &str = "ledger.json";
 

@@ -15,10 +15,10 @@ use paxosctl_engine::shrink::FailureRate;
 use super::super::shrink::{MinimizeOptions, SHRUNK_FILE, minimize_run, sample_rate};
 use super::session::Session;
 use super::storage;
-use crate::program::exit::Failure;
-use crate::program::plans;
-use crate::program::state::RunDir;
-use crate::program::state::tree::copy;
+use crate::exit::Failure;
+use crate::plans;
+use crate::state::RunDir;
+use crate::state::tree::copy;
 
 /// The share of the remaining time that a finding gets while others wait.
 const FIRST_SHARE: f64 = 0.8;

@@ -28,15 +28,15 @@ use paxosctl_text::sanitize;
 
 use super::run::shard::system_checksum;
 use super::up::source;
-use crate::program::backend::external::{check_pinned, pin_images};
-use crate::program::cli::ExploreArgs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::plans;
-use crate::program::private_fs;
-use crate::program::randomness::default_seed;
-use crate::program::state::output_dir::{EXPLORATION, OutputDir};
-use crate::program::state::{RunDir, RunLocation, home};
+use crate::backend::external::{check_pinned, pin_images};
+use crate::cli::ExploreArgs;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::plans;
+use crate::private_fs;
+use crate::randomness::default_seed;
+use crate::state::output_dir::{EXPLORATION, OutputDir};
+use crate::state::{RunDir, RunLocation, home};
 use session::Session;
 
 /// Bound on the default of `--shrink-for`.
@@ -45,7 +45,7 @@ const MAX_DEFAULT_SHRINK_TIME: Duration = Duration::from_secs(600);
 pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     let mut subject = subject(args)?;
     subject.is_simulated = args.sim;
-    crate::program::plans::warn_about_checkout(subject.base());
+    crate::plans::warn_about_checkout(subject.base());
     let seed = match args.seed {
         Some(seed) => seed,
         // Short enough to retype.
@@ -105,7 +105,7 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     match done.and(shown) {
         // A finding keeps its exit code even if a later step failed, such as on a full disk.
         Err(failure) if report.verdict() == Verdict::Violated => {
-            crate::program::output::note(&format!("error: {failure}"));
+            crate::output::note(&format!("error: {failure}"));
         }
         Err(failure) => return Err(failure),
         Ok(()) => {}

@@ -5,7 +5,7 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::Release;
 
 use super::super::run::machine;
-use crate::program::backend::common::programs::missing_replacements;
+use crate::backend::common::programs::missing_replacements;
 
 /// Each missing facility, with the reason. If no host starts at all, the first run reports that.
 pub(super) fn missing(plan: &Plan, is_simulated: bool) -> Vec<(Facility, String)> {

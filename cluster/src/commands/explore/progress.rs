@@ -8,9 +8,9 @@ use paxosctl_text::sanitize;
 use serde_json::{Value, json};
 
 use super::super::event_format::count;
-use crate::program::cli::ProgressKind;
-use crate::program::output::note;
-use crate::program::progress::ProgressBoard;
+use crate::cli::ProgressKind;
+use crate::output::note;
+use crate::progress::ProgressBoard;
 
 /// Interval between progress lines when there is no progress bar.
 const REPORT_INTERVAL: Duration = Duration::from_secs(15);

@@ -13,11 +13,11 @@ use paxosctl_engine::result::{CodeCoverage, Verdict};
 use super::super::event_format::count;
 use super::super::reporting::write;
 use super::ledger;
-use crate::program::cli::{Report, ReportKind};
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::{self, Stream, width};
-use crate::program::private_fs;
-use crate::program::state::code;
+use crate::cli::{Report, ReportKind};
+use crate::exit::{Exit, Failure};
+use crate::output::{self, Stream, width};
+use crate::private_fs;
+use crate::state::code;
 
 /// The JSON report in an exploration's directory.
 pub(super) const FILE: &str = "exploration.json";
@@ -77,7 +77,7 @@ pub(super) fn check_writable(requested: &[Report]) -> Result<(), Failure> {
 ///
 /// # Errors
 /// A file cannot be written.
-pub(in crate::program::commands) fn show(
+pub(in crate::commands) fn show(
     exploration: &Exploration,
     requested: &[Report],
     is_verbose: bool,
@@ -128,7 +128,7 @@ pub(super) fn exit_status(exploration: &Exploration) -> Result<Exit, Failure> {
 ///
 /// # Errors
 /// Its report is unreadable.
-pub(in crate::program::commands) fn read(dir: &Path) -> Result<Option<Exploration>, Failure> {
+pub(in crate::commands) fn read(dir: &Path) -> Result<Option<Exploration>, Failure> {
     let path = dir.join(FILE);
     if !path.is_file() {
         return Ok(None);
@@ -170,7 +170,7 @@ pub(super) fn read_below<T, E>(
 ///
 /// # Errors
 /// The directories hold different explorations or other results, or a report cannot be written.
-pub(in crate::program::commands) fn merge(
+pub(in crate::commands) fn merge(
     dirs: &[PathBuf],
     requested: &[Report],
     has_baseline: bool,

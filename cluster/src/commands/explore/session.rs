@@ -22,11 +22,11 @@ use super::job::{Finished, Job};
 use super::progress::Progress;
 use super::storage::{self, Storage};
 use super::{ledger, preflight, report};
-use crate::program::cli::ExploreArgs;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::process::cpu_wait;
-use crate::program::state::code;
+use crate::cli::ExploreArgs;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::process::cpu_wait;
+use crate::state::code;
 
 /// Interval at which progress is updated and further runs may start.
 const TICK: Duration = Duration::from_millis(100);

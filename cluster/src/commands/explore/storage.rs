@@ -13,14 +13,14 @@ use paxosctl_engine::plan::{Plan, Project};
 use super::super::check_run::CheckedRun;
 use super::super::run::save;
 use super::report;
-use crate::program::backend::external::remove_data;
-use crate::program::crash::ScratchDir;
-use crate::program::exit::Failure;
-use crate::program::output::note;
-use crate::program::state::output_dir::OutputDir;
-use crate::program::state::tree::size;
-use crate::program::state::{RunDir, private_dir};
-use crate::program::{private_fs, redact};
+use crate::backend::external::remove_data;
+use crate::crash::ScratchDir;
+use crate::exit::Failure;
+use crate::output::note;
+use crate::state::output_dir::OutputDir;
+use crate::state::tree::size;
+use crate::state::{RunDir, private_dir};
+use crate::{private_fs, redact};
 
 /// The subdirectory of the saved runs.
 pub(super) const RUNS: &str = "runs";
@@ -187,7 +187,7 @@ mod tests {
         let runs = ["cleared", "open", "finding"].map(|it| dir.path().join(RUNS).join(it));
         runs.iter()
             .for_each(|it| fs::create_dir_all(it).expect("created"));
-        let plan = crate::program::plans::load("quickstart".as_ref()).expect("a plan");
+        let plan = crate::plans::load("quickstart".as_ref()).expect("a plan");
         let mut storage = Storage::new(dir.path(), &plan).expect("created");
         storage.suspects = vec!["cleared".to_owned(), "open".to_owned()];
         storage.remove_cleared(|run| run != "open");

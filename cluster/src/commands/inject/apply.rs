@@ -8,22 +8,22 @@ use paxosctl_engine::name;
 use paxosctl_engine::plan::Fault;
 use paxosctl_engine::run::{rules, shell_quote};
 use paxosctl_engine::schedule::{ClusterView, ResolvedTarget};
-use paxosctl_tables::ServerId;
-use paxosctl_tables::link::{Rule, Side};
+use paxosctl_faults::ServerId;
+use paxosctl_faults::link::{Rule, Side};
 use paxosctl_text::message;
 
 use super::disks::{await_crashes, require_disk_support};
 use super::handle::ClusterHandle;
 use super::outcome::Outcome;
-use crate::program::backend::external::is_installed;
-use crate::program::cli::{FaultOptions, link_hint, quoting_hint};
-use crate::program::clock::monotonic;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::note;
-use crate::program::randomness::default_seed;
-use crate::program::state::{Clusters, FaultId, RawFault};
-use crate::program::supervisor::{
+use crate::backend::external::is_installed;
+use crate::cli::{FaultOptions, link_hint, quoting_hint};
+use crate::clock::monotonic;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::note;
+use crate::randomness::default_seed;
+use crate::state::{Clusters, FaultId, RawFault};
+use crate::supervisor::{
     ACTION_TIMEOUT, Connection, FaultAction, FaultRequest, HealScope, INTERRUPT_GRACE, Report,
     Request, Response,
 };

@@ -4,15 +4,15 @@ use std::thread;
 use std::time::Duration;
 
 use paxosctl_engine::fault::{DiskDamage, FaultEffect, FaultSpec};
-use paxosctl_tables::internal::ServerFault;
+use paxosctl_faults::internal::ServerFault;
 
 use super::handle::ClusterHandle;
 use super::outcome::Outcome;
-use crate::program::clock::monotonic;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::state::FaultId;
-use crate::program::supervisor::DiskSupport;
+use crate::clock::monotonic;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::state::FaultId;
+use crate::supervisor::DiskSupport;
 
 /// Time to wait for a disk fault to crash a server. A server that does not write is unaffected.
 const CRASH_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,14 +1,11 @@
 //! Converts command-line arguments to an entry of a plan's `faults`.
 
 use super::apply::InjectRequest;
-use crate::program::cli::FaultCommand;
-use crate::program::state::{Clusters, RawFault};
+use crate::cli::FaultCommand;
+use crate::state::{Clusters, RawFault};
 
 impl InjectRequest {
-    pub(in crate::program::commands) fn new(
-        args: FaultCommand,
-        clusters: Clusters,
-    ) -> InjectRequest {
+    pub(in crate::commands) fn new(args: FaultCommand, clusters: Clusters) -> InjectRequest {
         let is_program = |key: &str| key == "program";
         let options = args
             .parameters

@@ -9,15 +9,15 @@ use paxosctl_engine::schedule::{
     ClusterView, ResolveError, ResolvedTarget, injection_rng, resolve_in,
 };
 use paxosctl_engine::under_test::ServerQuery;
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use super::super::services::ServiceNames;
-use crate::program::cli::{ClusterArg, quoting_hint};
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::membership::ServerEndpoints;
-use crate::program::state::{AnyCluster, Clusters, RawFault, RecordHeader, RunningCluster};
-use crate::program::supervisor::{ClusterStatus, Connection, Report, Request, Response};
+use crate::cli::{ClusterArg, quoting_hint};
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::membership::ServerEndpoints;
+use crate::state::{AnyCluster, Clusters, RawFault, RecordHeader, RunningCluster};
+use crate::supervisor::{ClusterStatus, Connection, Report, Request, Response};
 
 pub(super) struct ClusterHandle {
     pub cluster: AnyCluster,

@@ -8,11 +8,11 @@ use super::apply::restrict_to_own_nodes;
 use super::handle::ClusterHandle;
 use super::outcome::Outcome;
 use super::ready::await_ready;
-use crate::program::cli::{FaultOptions, HealArgs};
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::state::{Clusters, RawFault};
-use crate::program::supervisor::{HealScope, Request};
+use crate::cli::{FaultOptions, HealArgs};
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::state::{Clusters, RawFault};
+use crate::supervisor::{HealScope, Request};
 
 /// Resumes paused nodes.
 pub fn resume(clusters: &Clusters, on: &str, options: &FaultOptions) -> Result<Exit, Failure> {

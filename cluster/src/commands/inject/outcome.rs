@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::{note, print};
-use crate::program::state::FaultId;
-use crate::program::supervisor::{Report, Step};
+use crate::exit::{Exit, Failure};
+use crate::output::{note, print};
+use crate::state::FaultId;
+use crate::supervisor::{Report, Step};
 
 /// Everything that one command did.
 #[derive(Debug, Default, Serialize)]

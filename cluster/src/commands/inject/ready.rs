@@ -3,17 +3,17 @@
 use std::thread;
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::Slot;
 use paxosctl_node::wire::ServerStatus;
-use paxosctl_tables::ServerId;
 
 use super::handle::ClusterHandle;
-use crate::program::clock::monotonic;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::membership::ServerEndpoints;
-use crate::program::status_client::ObserverError;
-use crate::program::supervisor::{Request, Response};
+use crate::clock::monotonic;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::membership::ServerEndpoints;
+use crate::status_client::ObserverError;
+use crate::supervisor::{Request, Response};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

@@ -12,10 +12,10 @@ use paxosctl_engine::shrink::flaky::{Trace, with_more_firings, with_more_load, w
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_sim::{code, with_inlined};
 
-use crate::program::commands::run::deterministic;
-use crate::program::commands::shrink::{Measured, without_traffic_minimums};
-use crate::program::exit::Failure;
-use crate::program::output::note;
+use crate::commands::run::deterministic;
+use crate::commands::shrink::{Measured, without_traffic_minimums};
+use crate::exit::Failure;
+use crate::output::note;
 
 /// The seeds of one batch, unless the user chooses their number.
 pub(super) const DEFAULT_RUNS: u32 = 10;

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use paxosctl_text::sanitize;
 
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::output::print;
-use paxosctl_tables::ServerId;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::output::print;
+use paxosctl_faults::ServerId;
 
 /// Longer lines are truncated.
 const MAX_LINE_BYTES: usize = 8 << 10;

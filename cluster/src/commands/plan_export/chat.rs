@@ -5,15 +5,15 @@ use std::fs;
 use std::time::Duration;
 
 use paxosctl_engine::name;
+use paxosctl_faults::ServerId;
 use paxosctl_judge::OrderBy;
 use paxosctl_node::value::{Command, Value};
-use paxosctl_tables::ServerId;
 
 use super::text::PlanSpan;
-use crate::program::backend::chat::{BALANCER, log_on_disk};
-use crate::program::exit::Failure;
-use crate::program::state::{Clusters, RecordHeader, RunningCluster};
-use crate::program::status_client::StatusClient;
+use crate::backend::chat::{BALANCER, log_on_disk};
+use crate::exit::Failure;
+use crate::state::{Clusters, RecordHeader, RunningCluster};
+use crate::status_client::StatusClient;
 
 /// Timeout for each page of a server's log.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -5,11 +5,11 @@ use paxosctl_engine::fault::{FaultEffect, HealPolicy, MembersChange, SelectorKin
 use paxosctl_engine::name;
 use paxosctl_engine::system::System;
 use paxosctl_engine::under_test::NodeChange;
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use super::names::ServerRenames;
-use crate::program::progress::merge_directions;
-use crate::program::state::{FaultRecord, RawFault};
+use crate::progress::merge_directions;
+use crate::state::{FaultRecord, RawFault};
 
 /// A fault in plan form, with its recorded times.
 #[derive(Debug, Clone, PartialEq, Eq)]

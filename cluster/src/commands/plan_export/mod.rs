@@ -16,10 +16,10 @@ use paxosctl_engine::plan::{self, shell_path};
 use paxosctl_engine::system::Description;
 use paxosctl_judge::OrderBy;
 
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::{note, print};
-use crate::program::state::output_dir::check_output;
-use crate::program::state::{Clusters, FaultRecord};
+use crate::exit::{Exit, Failure};
+use crate::output::{note, print};
+use crate::state::output_dir::check_output;
+use crate::state::{Clusters, FaultRecord};
 
 /// Writes a plan of the faults injected since the cluster became ready. The cluster may be down by now.
 pub fn export(

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use paxosctl_engine::name;
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
-use crate::program::state::RecordHeader;
+use crate::state::RecordHeader;
 
 /// Current mapping from cluster names to plan names.
 #[derive(Debug, Clone)]

@@ -15,7 +15,7 @@ use paxosctl_engine::workload::{Model, OpMix};
 use super::chat::ChatMessage;
 use super::faults::ExportedFault;
 use super::names::ServerRenames;
-use crate::program::state::{ExternalSystem, FaultRecord, RecordHeader};
+use crate::state::{ExternalSystem, FaultRecord, RecordHeader};
 
 /// Duration of traffic before the first fault and after the last one ends.
 const MARGIN_US: u64 = 3_000_000;
@@ -273,7 +273,7 @@ mod tests {
 
     use super::super::faults;
     use super::*;
-    use crate::program::state::RawFault;
+    use crate::state::RawFault;
 
     fn beginning() -> RecordHeader {
         RecordHeader {

@@ -8,13 +8,13 @@ use paxosctl_node::wire::{ClusterKey, ServerStatus};
 
 use super::StatusReport;
 use super::json::{NodeJson, PaxosJson};
-use crate::program::backend::chat::BALANCER;
-use crate::program::exit::Failure;
-use crate::program::output::columns;
-use crate::program::process::{STDERR_FILE, last_lines};
-use crate::program::state::{RunningCluster, RunningNode};
-use crate::program::status_client::{ObserverError, StatusClient};
-use crate::program::supervisor::ClusterStatus;
+use crate::backend::chat::BALANCER;
+use crate::exit::Failure;
+use crate::output::columns;
+use crate::process::{STDERR_FILE, last_lines};
+use crate::state::{RunningCluster, RunningNode};
+use crate::status_client::{ObserverError, StatusClient};
+use crate::supervisor::ClusterStatus;
 
 const STATUS_TIMEOUT: Duration = Duration::from_millis(1000);
 
@@ -225,14 +225,14 @@ fn role(status: &ServerStatus) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use paxosctl_faults::ServerId;
     use paxosctl_node::ids::{Ballot, ClientId, Slot};
     use paxosctl_node::wire::{ClientInfo, LinkCount};
-    use paxosctl_tables::ServerId;
 
     use super::super::link_fault_table;
     use super::*;
-    use crate::program::process::Identity;
-    use crate::program::supervisor::ManualFault;
+    use crate::process::Identity;
+    use crate::supervisor::ManualFault;
 
     fn node(name: &str) -> RunningNode {
         RunningNode {

@@ -6,11 +6,11 @@ use paxosctl_text::{message, sanitize};
 use super::super::services::ServiceNames;
 use super::StatusReport;
 use super::json::NodeJson;
-use crate::program::backend::external::{NodeSummary, ServerStatus};
-use crate::program::output::{columns, wide_columns};
-use crate::program::process::last_lines;
-use crate::program::state::{Clusters, SupervisedCluster};
-use crate::program::supervisor::ClusterStatus;
+use crate::backend::external::{NodeSummary, ServerStatus};
+use crate::output::{columns, wide_columns};
+use crate::process::last_lines;
+use crate::state::{Clusters, SupervisedCluster};
+use crate::supervisor::ClusterStatus;
 
 /// Smaller clock skew is not reported.
 const MIN_SKEW_US: i64 = 1000;
@@ -186,7 +186,7 @@ fn format_uptime(seconds: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::program::backend::external::ProcessStatus;
+    use crate::backend::external::ProcessStatus;
 
     fn server(name: &str, ended: &[Option<&str>]) -> ServerStatus {
         let processes = ended.iter().zip(70..).map(|(ended, pid)| ProcessStatus {

@@ -3,8 +3,8 @@
 use serde::Serialize;
 
 use super::StatusReport;
-use crate::program::state::FaultId;
-use crate::program::supervisor::{FaultCategory, PortMapping};
+use crate::state::FaultId;
+use crate::supervisor::{FaultCategory, PortMapping};
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct ClusterJson {

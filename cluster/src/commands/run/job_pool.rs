@@ -13,7 +13,7 @@ use std::thread;
 ///
 /// # Errors
 /// The first error of `consume`.
-pub(in crate::program::commands) fn run_in_order<T: Send, E>(
+pub(in crate::commands) fn run_in_order<T: Send, E>(
     count: usize,
     concurrency: usize,
     job: impl Fn(usize) -> T + Sync,

@@ -2,10 +2,10 @@
 
 use paxosctl_hosts::{ClockSetting, Disk, Host, HostError, HostSpec, Network};
 
-use crate::program::process::nth_address;
+use crate::process::nth_address;
 
 /// The setting of this machine that keeps a host from starting, with or without a breakable disk and a clock of its own.
-pub(in crate::program::commands) fn problem(has_disk: bool, has_clock: bool) -> Option<HostError> {
+pub(in crate::commands) fn problem(has_disk: bool, has_clock: bool) -> Option<HostError> {
     let root = tempfile::tempdir().ok()?;
     let dir = root.path().join("s1");
     std::fs::create_dir(&dir).ok()?;

@@ -8,8 +8,8 @@ use paxosctl_engine::schedule;
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;
 
-use crate::program::cli::Shard;
-use crate::program::state::Execution;
+use crate::cli::Shard;
+use crate::state::Execution;
 
 /// One entry of the run matrix.
 #[derive(Debug, Clone)]

@@ -29,10 +29,10 @@ use std::time::Duration;
 use paxosctl_engine::chat::sim::PlantedBug;
 
 use super::reporting::Reports;
-use crate::program::cli::{ProgressKind, ShardArg};
-use crate::program::exit::{Exit, Failure};
-use crate::program::state::{Clusters, RunLocation};
-use crate::program::supervisor::run_detached;
+use crate::cli::{ProgressKind, ShardArg};
+use crate::exit::{Exit, Failure};
+use crate::state::{Clusters, RunLocation};
+use crate::supervisor::run_detached;
 use execute::execute;
 use matrix::{PlannedRun, RunMatrix, run_name};
 

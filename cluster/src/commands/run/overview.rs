@@ -106,7 +106,7 @@ pub fn changes_text(changes: &[RateChange]) -> String {
     let rows = changes.iter().map(RateChange::cells);
     format!(
         "\n{}",
-        crate::program::output::columns(&["CHANGE", "PLAN", "FAILURE", "NOW", "BEFORE"], rows)
+        crate::output::columns(&["CHANGE", "PLAN", "FAILURE", "NOW", "BEFORE"], rows)
     )
 }
 

@@ -11,9 +11,9 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_engine::result::{Outcome, Reason, RunResult, Shortfall, Verdict};
 
 use super::matrix::PlannedRun;
-use crate::program::commands::check_run::CheckedRun;
-use crate::program::exit::Failure;
-use crate::program::state::RunDir;
+use crate::commands::check_run::CheckedRun;
+use crate::exit::Failure;
+use crate::state::RunDir;
 
 const MAX_REPLACEMENTS: usize = 4;
 /// The distance to the next replacement, beyond the consecutive seeds of any series.

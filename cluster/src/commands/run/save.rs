@@ -13,11 +13,11 @@ use paxosctl_engine::result::{Reason, Verdict};
 use super::super::check_run::CheckedRun;
 use super::super::reporting::saved_page;
 use super::super::timeline;
-use crate::program::exit::Failure;
-use crate::program::output::note;
-use crate::program::private_fs;
-use crate::program::process::trial::is_trial;
-use crate::program::state::{ChecksummedFile, Execution, RunDir, RunLocation};
+use crate::exit::Failure;
+use crate::output::note;
+use crate::private_fs;
+use crate::process::trial::is_trial;
+use crate::state::{ChecksummedFile, Execution, RunDir, RunLocation};
 
 /// Preallocated file that reserves disk space for the result during a run.
 const RESERVE_FILE: &str = "reserve";
@@ -29,7 +29,7 @@ const MIN_FREE_BYTES: usize = 256 << 10;
 ///
 /// # Errors
 /// The files cannot be written.
-pub(in crate::program::commands) fn create_run_dir(
+pub(in crate::commands) fn create_run_dir(
     location: &RunLocation,
     plan: &Plan,
     seed: u64,
@@ -44,11 +44,7 @@ pub(in crate::program::commands) fn create_run_dir(
 ///
 /// # Errors
 /// The files cannot be written.
-pub(in crate::program::commands) fn begin(
-    dir: &RunDir,
-    plan: &Plan,
-    seed: u64,
-) -> Result<(), Failure> {
+pub(in crate::commands) fn begin(dir: &RunDir, plan: &Plan, seed: u64) -> Result<(), Failure> {
     // It comes first, because the other files are recognized by it.
     save_resolved_plan(dir, plan)?;
     dir.save(&dir.plan(), &plan.source)?;
@@ -62,10 +58,7 @@ pub(in crate::program::commands) fn begin(
 
 /// # Errors
 /// The file cannot be written.
-pub(in crate::program::commands) fn save_project(
-    dir: &RunDir,
-    project: &Project,
-) -> Result<(), Failure> {
+pub(in crate::commands) fn save_project(dir: &RunDir, project: &Project) -> Result<(), Failure> {
     // JSON cannot hold a path that is not UTF-8. Derived plans then look for the project themselves.
     serde_json::to_string_pretty(project).map_or(Ok(()), |text| {
         dir.save(&dir.path().join(Project::FILE), &text)
@@ -74,10 +67,7 @@ pub(in crate::program::commands) fn save_project(
 
 /// # Errors
 /// The file cannot be written.
-pub(in crate::program::commands) fn save_resolved_plan(
-    dir: &RunDir,
-    plan: &Plan,
-) -> Result<(), Failure> {
+pub(in crate::commands) fn save_resolved_plan(dir: &RunDir, plan: &Plan) -> Result<(), Failure> {
     let resolved = serde_json::to_string_pretty(plan).expect("a plan is JSON");
     dir.save(&dir.resolved_plan(), &resolved)
 }
@@ -86,7 +76,7 @@ pub(in crate::program::commands) fn save_resolved_plan(
 ///
 /// # Errors
 /// The files cannot be written.
-pub(in crate::program::commands) fn save_portable_plan(
+pub(in crate::commands) fn save_portable_plan(
     dir: &RunDir,
     project: &Project,
     plan: &Plan,
@@ -102,7 +92,7 @@ pub(in crate::program::commands) fn save_portable_plan(
 ///
 /// # Errors
 /// The history file cannot be created.
-pub(in crate::program::commands) fn record_history<T>(
+pub(in crate::commands) fn record_history<T>(
     dir: &RunDir,
     run: impl FnOnce(&mut dyn FnMut(&Line), &dyn Fn() -> bool) -> T,
 ) -> Result<(T, Option<String>), Failure> {
@@ -203,7 +193,7 @@ fn reserve_space(dir: &RunDir) {
 ///
 /// # Errors
 /// The files cannot be written. A full disk only causes a warning, and the verdict still counts.
-pub(in crate::program::commands) fn finish(
+pub(in crate::commands) fn finish(
     dir: &RunDir,
     mut checked: CheckedRun,
     truncated: Option<String>,

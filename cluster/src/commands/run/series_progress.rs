@@ -8,7 +8,7 @@ use paxosctl_engine::under_test::ExecutionMode;
 use serde_json::json;
 
 use super::super::check_run::CheckedRun;
-use crate::program::progress::ProgressBoard;
+use crate::progress::ProgressBoard;
 
 /// Minimum interval between progress lines when there is no progress bar. Lines are printed only when a run ends.
 const REPORT_INTERVAL: Duration = Duration::from_secs(20);

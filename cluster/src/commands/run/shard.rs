@@ -19,12 +19,12 @@ use super::pass_counts::{self, PassCounts};
 use super::required_events::RequiredEvents;
 use super::summary::worst_exit;
 use super::{RunRequest, merged_reports, overview};
-use crate::program::cli::{Report, ReportKind, Shard};
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::{note, print, width};
-use crate::program::private_fs;
-use crate::program::state::RunLocation;
-use crate::program::state::output_dir::{OutputDir, SHARD};
+use crate::cli::{Report, ReportKind, Shard};
+use crate::exit::{Exit, Failure};
+use crate::output::{note, print, width};
+use crate::private_fs;
+use crate::state::RunLocation;
+use crate::state::output_dir::{OutputDir, SHARD};
 
 /// Written next to the saved runs.
 const SUMMARY_FILE: &str = "series.json";
@@ -76,7 +76,7 @@ struct PlanFingerprint {
 }
 
 /// The checksum of the plan's system description, without the directories that differ between checkouts.
-pub(in crate::program::commands) fn system_checksum(plan: &Plan) -> Option<u32> {
+pub(in crate::commands) fn system_checksum(plan: &Plan) -> Option<u32> {
     let system = paxosctl_engine::stored::plan::stored_system(plan);
     let description = system.description()?;
     let mut text = serde_json::to_string(description).ok()?;
@@ -260,7 +260,7 @@ pub(super) fn supersede(dir: &Path) {
 }
 
 /// Finds the summary files in these directories or below them: CI systems collect all jobs' artifacts in one directory.
-pub(in crate::program::commands) fn files(dirs: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
+pub(in crate::commands) fn files(dirs: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
     let mut files = Vec::new();
     for dir in dirs {
         let mut below = files_in(dir, 2).map_err(|error| Failure::file("read", dir, error))?;

@@ -13,10 +13,10 @@ use paxosctl_engine::under_test::ExecutionMode;
 
 use super::super::check_run::{self, CheckedRun};
 use super::save;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::private_fs;
-use crate::program::state::{RunDir, RunLocation};
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::private_fs;
+use crate::state::{RunDir, RunLocation};
 
 /// Maximum number of non-passing runs that a series saves without being asked to.
 const MAX_SAVED_FAILURES: usize = 20;

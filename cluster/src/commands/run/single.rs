@@ -21,18 +21,18 @@ use super::super::event_format::count;
 use super::super::up::{self, refuse_if_up};
 use super::super::watch::Dashboard;
 use super::{Keep, claim, run_name, save};
-use crate::program::backend::chat::{ChatBackend, ClusterSpec};
-use crate::program::backend::external;
-use crate::program::backend::external::{ExternalBackend, InitialData};
-use crate::program::backend::maelstrom::MaelstromBackend;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::private_fs;
-use crate::program::process::{NodeHosts, Runtime};
-use crate::program::progress::RunProgress;
-use crate::program::randomness::random_u64;
-use crate::program::state::{Clusters, RunDir, RunLocation};
-use crate::program::supervisor::{Supervised, Supervisor, SupervisorSlot};
+use crate::backend::chat::{ChatBackend, ClusterSpec};
+use crate::backend::external;
+use crate::backend::external::{ExternalBackend, InitialData};
+use crate::backend::maelstrom::MaelstromBackend;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::private_fs;
+use crate::process::{NodeHosts, Runtime};
+use crate::progress::RunProgress;
+use crate::randomness::random_u64;
+use crate::state::{Clusters, RunDir, RunLocation};
+use crate::supervisor::{Supervised, Supervisor, SupervisorSlot};
 
 /// Parameters and context of one run.
 pub(super) struct SingleRun<'a> {

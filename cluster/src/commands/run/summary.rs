@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use unicode_width::UnicodeWidthStr;
 
 use super::super::event_format::count;
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::{columns, wide_columns};
+use crate::exit::{Exit, Failure};
+use crate::output::{columns, wide_columns};
 
 /// A larger series lists only its non-passing runs, and at most this many.
 const MAX_LISTED_RUNS: usize = 40;

@@ -12,18 +12,18 @@ use super::Keep;
 use super::deterministic::{CoverageUse, DeterministicRun};
 use super::simulated::{self, SavePolicy};
 use super::single::SingleRun;
-use crate::program::cli::ProgressKind;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::process::trial;
-use crate::program::progress::{Gauge, ProgressBoard};
-use crate::program::state::{Clusters, RunLocation, home};
+use crate::cli::ProgressKind;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::process::trial;
+use crate::progress::{Gauge, ProgressBoard};
+use crate::state::{Clusters, RunLocation, home};
 
 /// Runs the plan with its own seed, in virtual or real time as `mode` says, and saves the run in `dir`.
 ///
 /// # Errors
 /// The run could not be saved.
-pub(in crate::program::commands) fn run(
+pub(in crate::commands) fn run(
     plan: &Plan,
     mode: ExecutionMode,
     dir: &Path,

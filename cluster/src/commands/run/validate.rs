@@ -16,18 +16,18 @@ use paxosctl_text::sanitize;
 use super::deterministic::CoverageUse;
 use super::matrix::{self, PlannedRun, RunMatrix};
 use super::{Keep, RunRequest, series_dir, shard};
-use crate::program::backend::external::simulation::real_time_refusal;
-use crate::program::backend::external::{check_pinned, pin_images};
-use crate::program::cli::RunArgs;
-use crate::program::commands::check_run::saved_plan;
-use crate::program::commands::explore::capacity::available_memory;
-use crate::program::commands::reporting::Reports;
-use crate::program::exit::{Failure, PlanProblems};
-use crate::program::output::note;
-use crate::program::plans;
-use crate::program::process::trial;
-use crate::program::randomness::default_seed;
-use crate::program::state::{Clusters, Execution, RunDir, RunLocation, home};
+use crate::backend::external::simulation::real_time_refusal;
+use crate::backend::external::{check_pinned, pin_images};
+use crate::cli::RunArgs;
+use crate::commands::check_run::saved_plan;
+use crate::commands::explore::capacity::available_memory;
+use crate::commands::reporting::Reports;
+use crate::exit::{Failure, PlanProblems};
+use crate::output::note;
+use crate::plans;
+use crate::process::trial;
+use crate::randomness::default_seed;
+use crate::state::{Clusters, Execution, RunDir, RunLocation, home};
 
 impl RunRequest {
     /// # Errors
@@ -46,7 +46,7 @@ impl RunRequest {
     }
 
     /// Loads all plans before anything starts, and reports all their errors together. `regression` is the value of that option.
-    pub(in crate::program::commands) fn new(
+    pub(in crate::commands) fn new(
         args: RunArgs,
         regression: Option<u32>,
         clusters: Clusters,

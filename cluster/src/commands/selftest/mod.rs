@@ -11,10 +11,10 @@ use paxosctl_engine::chat::selftest::{self, SeedSearch, Trial, trials};
 use paxosctl_engine::chat::sim::PlantedBug;
 
 use super::run::job_pool::run_in_order;
-use crate::program::cli::SelftestArgs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{note, print};
+use crate::cli::SelftestArgs;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::{note, print};
 
 /// Distance between the first seeds of two searches for the same bug.
 const SEED_STRIDE: u64 = 100_000;

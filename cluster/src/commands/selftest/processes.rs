@@ -8,8 +8,8 @@ use paxosctl_node::planted::Bug;
 
 use super::super::subprocess_run::SubprocessRun;
 use super::{Baseline, SelftestRequest};
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
 
 /// Environment variable that the nodes read at startup.
 const PLANTED_BUG_VAR: &str = "PAXOSCTL_PLANTED_BUG";

@@ -8,7 +8,7 @@ use paxosctl_node::planted;
 use serde_json::json;
 
 use super::{Baseline, BugResult};
-use crate::program::output::wide_columns;
+use crate::output::wide_columns;
 
 /// Maximum number of checks listed per bug.
 const MAX_CHECKS: usize = 3;

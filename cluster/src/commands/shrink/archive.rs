@@ -8,12 +8,12 @@ use paxosctl_engine::plan::{self, Plan, Project, emit, shell_path};
 use paxosctl_engine::result::{Explanation, RunResult};
 use paxosctl_engine::shrink::flaky::Trace;
 
-use crate::program::backend::external::{file_operations, remove_data};
-use crate::program::commands::check_run;
-use crate::program::commands::run::save;
-use crate::program::commands::subprocess_run::SubprocessRun;
-use crate::program::exit::Failure;
-use crate::program::state::{RunDir, code, tree};
+use crate::backend::external::{file_operations, remove_data};
+use crate::commands::check_run;
+use crate::commands::run::save;
+use crate::commands::subprocess_run::SubprocessRun;
+use crate::exit::Failure;
+use crate::state::{RunDir, code, tree};
 
 /// A larger run is kept without its servers' data.
 const MAX_RUN_BYTES: u64 = 4 << 20;

@@ -10,14 +10,14 @@ use paxosctl_text::count;
 
 use super::is_smaller;
 use super::runner::SubprocessRunner;
-use crate::program::state::RunDir;
+use crate::state::RunDir;
 
 /// Fewer runs say little. A failing run often takes longest, and so is the one that the time limit cancels.
 const FEW_RUNS: u32 = 10;
 
 /// The outcome of a minimization.
 #[derive(Debug)]
-pub(in crate::program::commands) struct Minimized {
+pub(in crate::commands) struct Minimized {
     /// The saved plan. `None` if the violation did not repeat.
     pub path: Option<PathBuf>,
     /// The plan's failures in fresh runs. Without a plan, the counts of all runs.

@@ -18,13 +18,13 @@ use super::outcome::{Minimized, SearchOutcome};
 use super::rate::programs_checksum;
 use super::runner::{SubprocessRunner, trace};
 use super::{SHRUNK_FILE, describe_plan, saved_result};
-use crate::program::commands::check_run;
-use crate::program::commands::reporting::screen;
-use crate::program::commands::run::deterministic::CoverageUse;
-use crate::program::commands::run::save::save_project;
-use crate::program::exit::Failure;
-use crate::program::state::RunDir;
-use crate::program::state::output_dir::OutputDir;
+use crate::commands::check_run;
+use crate::commands::reporting::screen;
+use crate::commands::run::deterministic::CoverageUse;
+use crate::commands::run::save::save_project;
+use crate::exit::Failure;
+use crate::state::RunDir;
+use crate::state::output_dir::OutputDir;
 
 const DEFAULT_TIME: Duration = Duration::from_secs(600);
 /// A run mostly waits, so there are two per core by default.
@@ -35,7 +35,7 @@ const EXPERIMENT_SHARE: f64 = 1.0 / 3.0;
 
 /// Limits of a minimization, and the violation to keep.
 #[derive(Debug, Clone)]
-pub(in crate::program::commands) struct MinimizeOptions {
+pub(in crate::commands) struct MinimizeOptions {
     pub time: Duration,
     /// The time after which a small plan that fails in most runs is good enough.
     pub soft_time: Option<Duration>,
@@ -120,7 +120,7 @@ impl MinimizeOptions {
 ///
 /// # Errors
 /// The run is not saved or not violated, no candidate could be run, or the plan cannot be saved.
-pub(in crate::program::commands) fn minimize_run(
+pub(in crate::commands) fn minimize_run(
     dir: &RunDir,
     options: &MinimizeOptions,
     stop: &(dyn Fn() -> bool + Sync),
@@ -257,7 +257,7 @@ pub(in crate::program::commands) fn minimize_run(
 
 /// The plan without a demand for operations around each fault. It is known to show the bug with the few that it has, so
 /// it must be able to pass on a corrected system.
-pub(in crate::program::commands) fn without_traffic_minimums(plan: Plan) -> Plan {
+pub(in crate::commands) fn without_traffic_minimums(plan: Plan) -> Plan {
     let mut relaxed = plan.clone();
     let traffic = &mut relaxed.expect.traffic;
     (traffic.before, traffic.during, traffic.after) = (Some(0), Some(0), Some(0));

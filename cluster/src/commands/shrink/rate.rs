@@ -13,19 +13,19 @@ use paxosctl_engine::under_test::ExecutionMode;
 use super::processes::MinimizeOptions;
 use super::runner::SubprocessRunner;
 use super::saved_result;
-use crate::program::backend::external::{find_program, search_path};
-use crate::program::commands::check_run;
-use crate::program::exit::Failure;
-use crate::program::state::RunDir;
+use crate::backend::external::{find_program, search_path};
+use crate::commands::check_run;
+use crate::exit::Failure;
+use crate::state::RunDir;
 
 /// A violated run, whose failure other runs are compared with.
-pub(in crate::program::commands) struct Reference<'a> {
+pub(in crate::commands) struct Reference<'a> {
     pub plan: &'a Plan,
     pub result: &'a RunResult,
     pub stop: &'a (dyn Fn() -> bool + Sync),
 }
 
-pub(in crate::program::commands) struct Measured {
+pub(in crate::commands) struct Measured {
     pub rate: FailureRate,
     /// That of the last failing run.
     pub trace: Option<Trace>,
@@ -39,7 +39,7 @@ pub(in crate::program::commands) struct Measured {
 ///
 /// # Errors
 /// The run is not saved.
-pub(in crate::program::commands) fn sample_rate(
+pub(in crate::commands) fn sample_rate(
     dir: &RunDir,
     options: &MinimizeOptions,
     stop: &(dyn Fn() -> bool + Sync),
@@ -111,7 +111,7 @@ impl Reference<'_> {
 }
 
 /// A checksum of the files that the servers' commands name, and of the programs that the description needs.
-pub(in crate::program::commands) fn programs_checksum(plan: &Plan) -> Option<u32> {
+pub(in crate::commands) fn programs_checksum(plan: &Plan) -> Option<u32> {
     let description = plan.system.description()?;
     let (here, path) = (&description.here, search_path());
     let processes = description.server_specs().flat_map(|spec| spec.start);

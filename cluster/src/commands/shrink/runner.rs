@@ -17,10 +17,10 @@ use paxosctl_engine::shrink::flaky::{Runner, Signature, Trace, Trial};
 use paxosctl_engine::under_test::ExecutionMode;
 
 use super::archive::{Archive, FinishedRun};
-use crate::program::commands::subprocess_run::SubprocessRun;
-use crate::program::exit::Failure;
-use crate::program::process::trial;
-use crate::program::state::RunDir;
+use crate::commands::subprocess_run::SubprocessRun;
+use crate::exit::Failure;
+use crate::process::trial;
+use crate::state::RunDir;
 
 /// Interval at which runs and the stop flag are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

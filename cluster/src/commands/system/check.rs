@@ -9,10 +9,10 @@ use paxosctl_text::sanitize;
 use super::hints::{missing_files, single_server_warning};
 use super::load;
 use super::smoke_test::attempt;
-use crate::program::backend::external::missing_programs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::images::{local, services};
-use crate::program::output::{note, print};
+use crate::backend::external::missing_programs;
+use crate::exit::{Exit, Failure};
+use crate::images::{local, services};
+use crate::output::{note, print};
 
 /// Reports every error with its location, and anything missing on this machine. With `--try`, runs the smoke test.
 pub fn check(file: &Path, smoke_test: bool) -> Result<Exit, Failure> {

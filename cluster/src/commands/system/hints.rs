@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use paxosctl_engine::system::{Command, Description, MountMode};
 
-use crate::program::backend::external::OWN_SERVER;
+use crate::backend::external::OWN_SERVER;
 
 /// Common error messages, and their likely cause in an isolated host.
 const KNOWN_ERRORS: [(&str, &str); 5] = [

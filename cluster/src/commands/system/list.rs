@@ -3,9 +3,9 @@
 use paxosctl_engine::system::{Description, builtins};
 
 use super::version::version;
-use crate::program::backend::external::missing_programs;
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::{columns, note, print};
+use crate::backend::external::missing_programs;
+use crate::exit::{Exit, Failure};
+use crate::output::{columns, note, print};
 
 /// Prints each system's name, installed version and summary, and below the table the commands that install the missing
 /// systems. The table wraps to the terminal; the commands do not, so that they can be copied.

@@ -14,9 +14,9 @@ use paxosctl_engine::plan::PlanErrors;
 use paxosctl_engine::system::{self, BuiltIn, Description, builtins};
 use paxosctl_text::sanitize;
 
-use crate::program::cli::SystemCommand;
-use crate::program::exit::{Exit, Failure};
-use crate::program::output::print;
+use crate::cli::SystemCommand;
+use crate::exit::{Exit, Failure};
+use crate::output::print;
 
 /// Dispatches the subcommands of `system`.
 pub(super) fn system(args: SystemCommand) -> Result<Exit, Failure> {

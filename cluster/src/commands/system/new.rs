@@ -6,9 +6,9 @@ use std::path::Path;
 use paxosctl_engine::plan::{ComposeProject, shell_path};
 use paxosctl_text::sanitize;
 
-use crate::program::exit::{Exit, Failure};
-use crate::program::images::services::print_note;
-use crate::program::output::{note, print};
+use crate::exit::{Exit, Failure};
+use crate::images::services::print_note;
+use crate::output::{note, print};
 
 macro_rules! own {
     ($($name:literal)+) => {

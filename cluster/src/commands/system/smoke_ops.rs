@@ -3,7 +3,7 @@
 use paxosctl_engine::workload::{ACCOUNTS, Model, OpKind, Operation, Outcome, Return};
 use serde_json::{Value as Json, json};
 
-use crate::program::clients::http_status;
+use crate::clients::http_status;
 
 /// The key that the `kafka` workload is tested with.
 const PARTITION: &str = "k0";

@@ -11,11 +11,11 @@ use paxosctl_text::{count, message, sanitize};
 
 use super::hints::hint;
 use super::smoke_ops::{Problem, SmokeOp, final_op, reconnect_probe, smoke_ops};
-use crate::program::backend::external::{SmokeCluster, StartError, malformed_log, still_waiting};
-use crate::program::clients::login;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::print;
+use crate::backend::external::{SmokeCluster, StartError, malformed_log, still_waiting};
+use crate::clients::login;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::print;
 
 /// Servers that are not ready after this time are reported, but may take longer.
 const SLOW_START_NOTICE: Duration = Duration::from_secs(5);

@@ -12,15 +12,15 @@ use paxosctl_node::wal::{self, Disk};
 
 use super::super::event_format::{count, describe};
 use super::{UpRequest, refuse_if_up, report_ready};
-use crate::program::backend::chat::{ChatBackend, ClusterSpec};
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::output::note;
-use crate::program::plans;
-use crate::program::process::{FileWatcher, Runtime, STDERR_FILE, Tail};
-use crate::program::randomness::{default_seed, random_u64};
-use crate::program::state::{Clusters, Formation, RecordHeader};
-use crate::program::supervisor::{Supervised, SupervisedChat, SupervisedSystem, Supervisor, log};
+use crate::backend::chat::{ChatBackend, ClusterSpec};
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::output::note;
+use crate::plans;
+use crate::process::{FileWatcher, Runtime, STDERR_FILE, Tail};
+use crate::randomness::{default_seed, random_u64};
+use crate::state::{Clusters, Formation, RecordHeader};
+use crate::supervisor::{Supervised, SupervisedChat, SupervisedSystem, Supervisor, log};
 
 /// Starts the balancer, the servers and their supervisor.
 pub(super) fn start(request: &UpRequest, interrupt: &Interrupt) -> Result<Supervisor, Failure> {
@@ -80,7 +80,7 @@ pub(super) fn start(request: &UpRequest, interrupt: &Interrupt) -> Result<Superv
 }
 
 /// Prepares a running chat for its supervisor.
-pub(in crate::program::commands) fn supervised(
+pub(in crate::commands) fn supervised(
     backend: ChatBackend,
     plan: &Plan,
     name: &str,

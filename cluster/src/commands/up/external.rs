@@ -9,16 +9,16 @@ use paxosctl_text::sanitize;
 
 use super::super::event_format::count;
 use super::{UpRequest, refuse_if_up, report_ready};
-use crate::program::backend::external::{
+use crate::backend::external::{
     ExternalBackend, InitialData, StartError, missing_programs, restore_data,
 };
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::output::note;
-use crate::program::plans;
-use crate::program::randomness::default_seed;
-use crate::program::state::{self, Clusters, RecordHeader, SupervisedCluster};
-use crate::program::supervisor::{
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::output::note;
+use crate::plans;
+use crate::randomness::default_seed;
+use crate::state::{self, Clusters, RecordHeader, SupervisedCluster};
+use crate::supervisor::{
     Publisher, Supervised, SupervisedExternal, SupervisedSystem, Supervisor, log,
 };
 
@@ -111,7 +111,7 @@ pub(super) fn start(
 }
 
 /// Prepares a running system for its supervisor.
-pub(in crate::program::commands) fn supervised(
+pub(in crate::commands) fn supervised(
     backend: ExternalBackend,
     publisher: Option<Publisher>,
     plan: &Plan,

@@ -7,11 +7,11 @@ use paxosctl_engine::system::{self, Overrides, builtin, builtins};
 use paxosctl_text::sanitize;
 
 use super::external::default_plan;
-use crate::program::cli::UpArgs;
-use crate::program::exit::Failure;
-use crate::program::images::{local, services};
-use crate::program::output::note;
-use crate::program::plans::{self, BuiltIn};
+use crate::cli::UpArgs;
+use crate::exit::Failure;
+use crate::images::{local, services};
+use crate::output::note;
+use crate::plans::{self, BuiltIn};
 
 const MAX_CHAT_SERVERS: u16 = 9;
 
@@ -78,7 +78,7 @@ fn from_compose(project: &ComposeProject) -> Result<Plan, Failure> {
 ///
 /// # Errors
 /// The plan's system cannot run with that many.
-pub(in crate::program::commands) fn check_size(plan: &Plan, servers: u16) -> Result<(), Failure> {
+pub(in crate::commands) fn check_size(plan: &Plan, servers: u16) -> Result<(), Failure> {
     match plan.system.description() {
         Some(description) => description
             .check_size(servers)
@@ -95,7 +95,7 @@ pub(in crate::program::commands) fn check_size(plan: &Plan, servers: u16) -> Res
 ///
 /// # Errors
 /// Nothing has that name, or the file has errors, all of which are reported.
-pub(in crate::program::commands) fn load(source: &Path) -> Result<Plan, Failure> {
+pub(in crate::commands) fn load(source: &Path) -> Result<Plan, Failure> {
     if let Some(file) = plans::file(source) {
         if is_description(&file) {
             return default_plan(
@@ -127,7 +127,7 @@ pub(in crate::program::commands) fn load(source: &Path) -> Result<Plan, Failure>
 ///
 /// # Errors
 /// Those of [`load`].
-pub(in crate::program::commands) fn load_as_external(source: &Path) -> Result<Plan, Failure> {
+pub(in crate::commands) fn load_as_external(source: &Path) -> Result<Plan, Failure> {
     let plan = load(source)?;
     if plan.system.description().is_some() {
         return Ok(plan);

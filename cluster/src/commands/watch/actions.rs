@@ -6,10 +6,10 @@ use std::process::{Command, Stdio};
 use paxosctl_engine::fault::{FaultKind, KINDS, SelectorKind};
 use paxosctl_engine::run::shell_quote;
 use paxosctl_engine::system::System;
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 use serde::Serialize;
 
-use crate::program::backend::chat::BALANCER;
+use crate::backend::chat::BALANCER;
 
 /// The most common actions: scope, label and command. `{a}` and `{b}` are placeholders for nodes.
 const PRIMARY_ITEMS: [(MenuScope, &str, &[&str]); 13] = [
@@ -168,7 +168,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::program::cli::Cli;
+    use crate::cli::Cli;
 
     #[test]
     fn every_item_is_a_command_and_takes_nothing_but_nodes() {

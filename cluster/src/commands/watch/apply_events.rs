@@ -6,16 +6,16 @@ use paxosctl_engine::name::parse_link;
 use paxosctl_engine::stored::trace::message_type;
 use paxosctl_engine::under_test::{Action, NodeChange, clock_offset};
 use paxosctl_engine::workload::{Call, Outcome, Return};
+use paxosctl_faults::host::{ClockRate, HostFault, HostFaultRule};
 use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::{Ballot, Slot};
-use paxosctl_tables::host::{ClockRate, HostFault, HostFaultRule};
 use paxosctl_text::truncate;
 
 use super::super::event_format::describe;
 use super::frame::{LogEntryKind, NodeView, Role};
 use super::view_model::ViewModel;
-use crate::program::backend::chat::BALANCER;
-use crate::program::progress::describe_action;
+use crate::backend::chat::BALANCER;
+use crate::progress::describe_action;
 
 /// Number of acceptances shown per server.
 const MAX_ACCEPTED: usize = 8;

@@ -16,11 +16,11 @@ use http::HeaderMap;
 use http::header::{COOKIE, HOST, ORIGIN};
 use tempfile::{Builder, TempPath};
 
-use crate::program::output::note;
-use crate::program::private_fs;
-use crate::program::randomness::random_bytes;
-use crate::program::state::home;
-use crate::program::sync_util::lock;
+use crate::output::note;
+use crate::private_fs;
+use crate::randomness::random_bytes;
+use crate::state::home;
+use crate::sync_util::lock;
 
 #[derive(Debug)]
 pub struct Auth {

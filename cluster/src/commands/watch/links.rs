@@ -1,6 +1,6 @@
 //! Derives each link's state, and quorum availability, from the active fault rules.
 
-use paxosctl_tables::link::{LinkFault, Rule};
+use paxosctl_faults::link::{LinkFault, Rule};
 use paxosctl_text::time;
 
 use super::frame::{LinkView, NodeView, QuorumView, Role};

@@ -9,21 +9,21 @@ use std::thread;
 use std::time::Duration;
 
 use paxosctl_engine::system::System;
+use paxosctl_faults::internal::ServerRule;
 use paxosctl_node::value::Command;
-use paxosctl_tables::internal::ServerRule;
 use paxosctl_text::sanitize;
 use serde::Deserialize;
 
 use super::actions::{self, MenuItem};
 use super::frame::LogEntryKind;
 use super::{DashboardState, FRAME_INTERVAL};
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::output::note;
-use crate::program::progress::describe_step;
-use crate::program::state::{AnyCluster, Clusters, FaultRecord};
-use crate::program::supervisor::ManualFault;
-use crate::program::sync_util::lock;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::output::note;
+use crate::progress::describe_step;
+use crate::state::{AnyCluster, Clusters, FaultRecord};
+use crate::supervisor::ManualFault;
+use crate::sync_util::lock;
 
 /// A request from a page.
 #[derive(Debug, Deserialize)]

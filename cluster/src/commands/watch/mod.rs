@@ -25,12 +25,12 @@ use std::time::Duration;
 use paxosctl_engine::history::micros;
 use tokio::sync::oneshot;
 
-use crate::program::cli::WatchArgs;
-use crate::program::clock::monotonic;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::state::{Clusters, RunDir};
-use crate::program::sync_util::lock;
+use crate::cli::WatchArgs;
+use crate::clock::monotonic;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::state::{Clusters, RunDir};
+use crate::sync_util::lock;
 use auth::Auth;
 use frame_buffer::FrameBuffer;
 use live::ControlHandle;

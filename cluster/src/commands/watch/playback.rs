@@ -15,9 +15,9 @@ use super::super::check_run::saved_plan;
 use super::apply_events::timestamp_us;
 use super::frame_buffer::FrameBuffer;
 use super::view_model::ViewModel;
-use crate::program::exit::Failure;
-use crate::program::process::last_lines;
-use crate::program::state::RunDir;
+use crate::exit::Failure;
+use crate::process::last_lines;
+use crate::state::RunDir;
 
 /// Maximum number of frames per run, and minimum duration of a frame in microseconds.
 const MAX_FRAMES: u64 = 4_000;

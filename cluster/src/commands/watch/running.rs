@@ -15,13 +15,13 @@ use super::frame_buffer::FrameBuffer;
 use super::live::LiveCluster;
 use super::playback::{Playback, saved_result};
 use super::{Dashboard, DashboardState, FRAME_INTERVAL};
-use crate::program::cli::WatchArgs;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::output::note;
-use crate::program::state::{Clusters, RunDir};
-use crate::program::supervisor::DashboardData;
-use crate::program::sync_util::lock;
+use crate::cli::WatchArgs;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::output::note;
+use crate::state::{Clusters, RunDir};
+use crate::supervisor::DashboardData;
+use crate::sync_util::lock;
 
 /// Receives a run's history lines, and emits frames on a background thread until dropped.
 pub struct RunFeed {

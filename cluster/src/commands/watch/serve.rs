@@ -21,7 +21,7 @@ use tokio::task::spawn_blocking;
 
 use super::DashboardState;
 use super::auth::is_local;
-use crate::program::sync_util::lock;
+use crate::sync_util::lock;
 
 /// Script sources, concatenated in this order into one scope.
 const SCRIPT: [&str; 11] = [

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 
 use paxosctl_engine::name::server_of;
 use paxosctl_engine::workload::Outcome;
-use paxosctl_tables::link::Rule;
+use paxosctl_faults::link::Rule;
 use paxosctl_text::{message, sanitize, time, truncate};
 
 use super::frame::{

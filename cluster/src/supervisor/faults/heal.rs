@@ -9,7 +9,7 @@ use super::super::listener::Responder;
 use super::super::rpc::{FaultAction, HealScope, Report, Response, Step};
 use super::super::system::SupervisedSystem;
 use super::{FaultCategory, FaultId, FaultOwner, ManualFault, covers};
-use crate::program::exit::Failure;
+use crate::exit::Failure;
 
 impl HealScope {
     fn has_fault(&self, id: FaultId) -> bool {

@@ -13,7 +13,7 @@ use super::super::rpc::{FaultAction, FaultRequest, Response, Step};
 use super::super::system::SupervisedSystem;
 use super::jobs::Operation;
 use super::{FaultCategory, FaultId, FaultOwner, ManualFault};
-use crate::program::state::FaultRecord;
+use crate::state::FaultRecord;
 
 impl FaultOwner {
     /// Accepts a fault, and injects it as soon as its nodes are free.

@@ -11,7 +11,7 @@ use super::super::listener::Responder;
 use super::super::rpc::{FaultRequest, Report, Response, Step};
 use super::super::system::SupervisedSystem;
 use super::{FaultCategory, FaultId, FaultOwner, ManualFault, covers, down_processes};
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// Time for which a command waits for the servers that it started. Without a quorum, some never become ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,7 +8,7 @@ use super::super::rpc::{FaultAction, Response};
 use super::super::system::SupervisedSystem;
 use super::FaultOwner;
 use super::jobs::Operation;
-use crate::program::clock::monotonic;
+use crate::clock::monotonic;
 
 /// A change that has made no progress for this long gives way to the next, which may be its remedy.
 const YIELD_AFTER: Duration = Duration::from_secs(20);

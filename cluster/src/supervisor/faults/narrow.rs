@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use paxosctl_engine::fault::SelectorKind;
 use paxosctl_engine::fault::drop::DROP;
 use paxosctl_engine::name::parse_link;
-use paxosctl_tables::link::Rule;
+use paxosctl_faults::link::Rule;
 
 use super::super::rpc::Report;
 use super::super::system::SupervisedSystem;
 use super::{FaultCategory, FaultOwner, ManualFault};
-use crate::program::state::{FaultRecord, RawFault};
+use crate::state::{FaultRecord, RawFault};
 
 impl FaultOwner {
     /// Removes the rules that affect `nodes` from all faults of this category.

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use paxosctl_engine::name::{self, server_of};
 use paxosctl_engine::schedule::ClusterView;
-use paxosctl_tables::internal::ServerRule;
-use paxosctl_tables::link::Rule;
+use paxosctl_faults::internal::ServerRule;
+use paxosctl_faults::link::Rule;
 use serde::{Deserialize, Serialize};
 
-use crate::program::state::{FaultId, FaultRecord};
+use crate::state::{FaultId, FaultRecord};
 
 /// The part of a cluster that a fault affects.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -19,4 +19,3 @@ pub use one_way::{DirectedLink, LinkHits};
 pub use ports::{PacketPorts, PortRange, PortRangeError};
 pub use table::{Distribution, LinkFault, LinkRules, Rule, Side};
 pub use validate::{LinkRulesError, MAX_DELAY};
-

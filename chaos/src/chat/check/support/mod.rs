@@ -6,12 +6,12 @@ mod plan;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
+use paxosctl_faults::link::{LinkFault, Rule, Side};
 use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::value::{Command, Value};
 use paxosctl_node::wire::LinkCount;
-use paxosctl_tables::ServerId;
-use paxosctl_tables::link::{LinkFault, Rule, Side};
 
 use crate::fault::{FaultKind, FaultSpec, NodeSelector, Selector};
 use crate::history::{self, ActionLine, FaultStep, Line, Phase, RunHeader};

@@ -1,10 +1,10 @@
 //! Tests of the checks that use the servers' protocol events: promises, proposals, acceptances across restarts, and
 //! disks.
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::{Ballot, Slot};
 use paxosctl_node::value::{NOOP_DIGEST, Value};
-use paxosctl_tables::ServerId;
 
 use crate::chat::check::support::*;
 use crate::fault::DiskDamage;

@@ -1,8 +1,8 @@
 //! Tests of the check `ballots`.
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::{Ballot, Slot};
-use paxosctl_tables::ServerId;
 
 use super::protocol::accepted_by;
 use crate::chat::check::support::*;

@@ -28,12 +28,12 @@ fn with_host_fault(item: &str, meanwhile: impl Fn(&mut TestHistory, &str)) -> Te
     story.say("ann", "before");
     let spec = parse_spec(item);
     let planned = spec.to_string();
-    let FaultEffect::Machine(paxosctl_tables::internal::ServerFault::Host(host_fault)) =
+    let FaultEffect::Machine(paxosctl_faults::internal::ServerFault::Host(host_fault)) =
         spec.effect()
     else {
         panic!("{planned} is no trouble of a machine");
     };
-    let rule = paxosctl_tables::host::HostFaultRule {
+    let rule = paxosctl_faults::host::HostFaultRule {
         id: "f1".into(),
         node: "s3".into(),
         files: None,
@@ -340,7 +340,7 @@ fn a_server_with_a_damaged_log_comes_back_and_does_not_vote() {
     assert_eq!(late.faults[0].effect, result.faults[0].effect);
 
     let mut votes = damaged(&["s3"]);
-    let ballot = Ballot::new(9, paxosctl_tables::ServerId(1));
+    let ballot = Ballot::new(9, paxosctl_faults::ServerId(1));
     votes.insert(node(600_000, "s3", Event::Promised { ballot }));
     assert_violated(&votes.check(), &["voters"]);
 

@@ -1,8 +1,8 @@
 //! Tests of events during the final reads, and of loads that had to be stopped before them.
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::Slot;
-use paxosctl_tables::ServerId;
 
 use crate::chat::check::support::*;
 use crate::history::{Line, Phase};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::Event;
-use paxosctl_tables::ServerId;
 
 use crate::chat::check::support::*;
 use crate::fault::{FaultSpec, Partition};

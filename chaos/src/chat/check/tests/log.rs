@@ -1,9 +1,9 @@
 //! Tests of the checks `agreement`, `acked-present`, `no-duplicates` and `nothing-invented`.
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::Slot;
 use paxosctl_node::value::Value;
-use paxosctl_tables::ServerId;
 
 use crate::chat::check::support::*;
 use crate::history::Line;

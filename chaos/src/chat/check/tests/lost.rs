@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::{Event, page_digest};
 use paxosctl_node::ids::{Ballot, Slot};
-use paxosctl_tables::ServerId;
 
 use crate::chat::check::support::*;
 use crate::fault::DiskDamage;

@@ -1,8 +1,8 @@
 //! Tests of the check `ack-majority`.
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::{Ballot, Slot};
-use paxosctl_tables::ServerId;
 
 use crate::chat::check::support::*;
 use crate::fault::{FaultSpec, GroupMember, NodeSelector, Partition};
@@ -318,7 +318,7 @@ fn dead_mode_counts_as_a_partition_but_delays_do_not() {
 
 #[test]
 fn dropping_inessential_messages_is_no_partition() {
-    use paxosctl_tables::link::MessageKind;
+    use paxosctl_faults::link::MessageKind;
     let run_checks = |kinds: &[MessageKind]| {
         let all = ["s1", "s2", "s3"];
         let mut story = partition(|story, fault| story.partition(fault, &all, &all));
@@ -380,7 +380,7 @@ fn partition_not_loaded_by_a_paused_server_is_uncertain() {
             && let Action::Links { rules } = &mut action.action
         {
             for rule in rules.iter_mut() {
-                rule.on = paxosctl_tables::link::Side::Receive;
+                rule.on = paxosctl_faults::link::Side::Receive;
             }
             // Only s2's own rules separate it from the others.
             rules.retain(|rule| rule.to == "s2" || rule.to == "s3" && rule.from != "s2");

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::{Ballot, Slot};
 use paxosctl_node::value::Value;
-use paxosctl_tables::ServerId;
 
 use crate::chat::check::support::*;
 use crate::history::Line;

@@ -1,8 +1,8 @@
 //! Tests of the verdict for given check results and history endings, and of disk corruption after the run.
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::{Ballot, Slot};
 use paxosctl_node::value::Value;
-use paxosctl_tables::ServerId;
 
 use crate::chat::check::support::*;
 use crate::chat::check::{DiskLog, check_run, disks};

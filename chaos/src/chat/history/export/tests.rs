@@ -1,9 +1,9 @@
 //! Exports synthetic histories and checks the exported form.
 
+use paxosctl_faults::ServerId;
 use paxosctl_judge::linearizability::{Budget, ModelKind, Verdict, import, judge};
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::ClientId;
-use paxosctl_tables::ServerId;
 
 use super::as_log::as_log;
 use super::write;

@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 
+use paxosctl_faults::ServerId;
 use paxosctl_node::event::{Acceptance, Event, NodeEvent};
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::value::{Command, Value};
-use paxosctl_tables::ServerId;
 use proptest::prelude::*;
 
 use crate::chat::history::node_event::CompactEvent;

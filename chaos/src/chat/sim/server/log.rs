@@ -4,14 +4,14 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use paxosctl_faults::ServerId;
+use paxosctl_faults::internal::disk_faults;
 use paxosctl_node::host_faults::LocalHost;
 use paxosctl_node::planted;
 use paxosctl_node::server::{Registration, Server, ServerInit};
 use paxosctl_node::wal::{
     Checkpoint, Identity, LogLimits, Record, RecoveredLog, open_or_set_aside,
 };
-use paxosctl_tables::ServerId;
-use paxosctl_tables::internal::disk_faults;
 use rand::RngExt;
 
 use super::super::disk::{DiskFaultLog, FaultyDirectory, Power};

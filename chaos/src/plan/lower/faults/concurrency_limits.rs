@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use paxosctl_faults::link::LinkFault;
 use paxosctl_judge::OrderBy;
-use paxosctl_tables::link::LinkFault;
 
 use crate::fault::{
     FaultEffect, FaultSpec, GroupMember, LinkSelector, NodeSelector, Partition, PartitionShape,

@@ -1,7 +1,7 @@
 //! Lowers fault selectors: nodes, servers, links and partitions.
 
-use paxosctl_tables::host::HostFault;
-use paxosctl_tables::internal::ServerFault;
+use paxosctl_faults::host::HostFault;
+use paxosctl_faults::internal::ServerFault;
 
 use super::key_name;
 use crate::fault::{

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_tables::host::UnsyncedPolicy;
+use paxosctl_faults::host::UnsyncedPolicy;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

@@ -3,7 +3,7 @@
 //! The file gets unwritten extents and its length in the running journal transaction. A commit that overtakes the data
 //! therefore leaves a file of zeros. That window is short: once the writes complete, the extents are converted, and the next
 //! commit makes the contents durable. This does not depend on `vm.dirty_expire_centisecs`, so it holds for
-//! [`Keep::None`](paxosctl_tables::machine::Keep::None) too. `tests/hosts/ext4.rs` checks both ends of the window on real ext4.
+//! [`Keep::None`](paxosctl_faults::machine::Keep::None) too. `tests/hosts/ext4.rs` checks both ends of the window on real ext4.
 
 use std::time::Duration;
 

@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
-use paxosctl_tables::host::ClockRate;
+use paxosctl_faults::host::ClockRate;
 
 use crate::disk::Disk;
 use crate::disk::fuse_protocol::{AttrChanges, TimeUpdate};

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_tables::link::{LinkFault, LinkRules, PacketPorts, Rule};
+use paxosctl_faults::link::{LinkFault, LinkRules, PacketPorts, Rule};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 

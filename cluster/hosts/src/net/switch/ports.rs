@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use paxosctl_tables::link::PacketPorts;
+use paxosctl_faults::link::PacketPorts;
 
 use super::LinkId;
 use super::connections::Connections;

@@ -10,13 +10,13 @@ use paxosctl_sim::guest;
 
 use super::OP_TIMEOUT;
 use super::session::SessionTracker;
-use crate::program::backend::common::load::CompletedOp;
-use crate::program::backend::common::output_capture::{OutputCapture, OutputLog};
-use crate::program::backend::external::malformed_log;
-use crate::program::backend::external::node_map::NodeMap;
-use crate::program::backend::external::sandbox::CommandHandle;
-use crate::program::clients::jsonl::{self, ClientLine, Reader};
-use crate::program::redact;
+use crate::backend::common::load::CompletedOp;
+use crate::backend::common::output_capture::{OutputCapture, OutputLog};
+use crate::backend::external::malformed_log;
+use crate::backend::external::node_map::NodeMap;
+use crate::backend::external::sandbox::CommandHandle;
+use crate::clients::jsonl::{self, ClientLine, Reader};
+use crate::redact;
 
 /// Bytes per read from a client.
 const CHUNK_BYTES: usize = 64 << 10;

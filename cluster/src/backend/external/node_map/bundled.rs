@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::{BuiltIn, Description};
 
-use crate::program::private_fs;
+use crate::private_fs;
 
 /// Name of the directory, beside those of the nodes. Its short path is [`BuiltIn::BUNDLED_DIR`]. A name
 /// with a dot would get a hash in its short path.

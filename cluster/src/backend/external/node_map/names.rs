@@ -37,7 +37,7 @@ pub(super) fn aliases_of(description: &Description, node: &str) -> Vec<String> {
 }
 
 impl NodeMap {
-    pub(in crate::program::backend::external) fn address(&self, node: &str) -> Option<Ipv4Addr> {
+    pub(in crate::backend::external) fn address(&self, node: &str) -> Option<Ipv4Addr> {
         self.node(node)?.ip.parse().ok()
     }
 
@@ -61,10 +61,7 @@ impl NodeMap {
     }
 
     /// The name server's records. Faults spare the hosts from which paxosctl observes the system.
-    pub(in crate::program::backend::external) fn directory(
-        &self,
-        faults: Vec<LookupFault>,
-    ) -> Directory {
+    pub(in crate::backend::external) fn directory(&self, faults: Vec<LookupFault>) -> Directory {
         let own = [READER, OBSERVER, PROBER, OPERATOR, &self.probe];
         Directory {
             names: self.names().unwrap_or_default(),

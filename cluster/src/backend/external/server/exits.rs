@@ -6,9 +6,9 @@ use super::super::events::FATAL_PANIC_DELAY;
 use paxosctl_engine::under_test::{CRASH_MARKERS, Crash, ExitStatus, ExpectedExit};
 
 use super::{NodeMap, Server, ServerProcess};
-use crate::program::backend::common::output_capture::last_lines_from;
-use crate::program::clock::monotonic;
-use crate::program::redact::mask_except;
+use crate::backend::common::output_capture::last_lines_from;
+use crate::clock::monotonic;
+use crate::redact::mask_except;
 
 /// Lines of output kept from a process that exited.
 const LAST_LINES: usize = 60;

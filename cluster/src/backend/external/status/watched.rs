@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use paxosctl_engine::plan::Load;
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 
 use super::super::exec::Exec;
 use super::super::node_map::READER;
 use super::super::{ExternalBackend, StartError};
-use crate::program::backend::common::load::{OpSource, RunningLoad};
-use crate::program::clock::monotonic;
+use crate::backend::common::load::{OpSource, RunningLoad};
+use crate::clock::monotonic;
 
 /// Interval and timeout of the replication position queries.
 const POSITION_INTERVAL: Duration = Duration::from_secs(2);

@@ -28,7 +28,7 @@ use paxosctl_hosts::{Access, Tmpfs};
 use super::ExternalBackend;
 use super::jobs::join;
 use super::server::Server;
-use crate::program::redact;
+use crate::redact;
 use scan::{Area, Candidate, Serving};
 
 /// Files in one record of the history.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use super::grpc::CallError;
-use crate::program::sync_util::lock;
+use crate::sync_util::lock;
 
 /// Number of occurrences of each error response. Clones share the counts.
 #[derive(Debug, Clone, Default)]

@@ -7,8 +7,8 @@ use h2::client::SendRequest;
 use http::{HeaderMap, Method, Request, Uri, Version};
 use tokio::net::TcpStream;
 
-use crate::program::clients::grpc::frame;
-use crate::program::clients::protobuf::{Message, bytes_field, number_field};
+use crate::clients::grpc::frame;
+use crate::clients::protobuf::{Message, bytes_field, number_field};
 
 /// Error of a gRPC call.
 #[derive(Debug, thiserror::Error)]

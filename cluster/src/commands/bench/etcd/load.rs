@@ -11,9 +11,9 @@ use tokio::task::JoinSet;
 
 use super::errors::Rejections;
 use super::grpc::{self, CallError, Channel};
-use crate::program::commands::bench::load::LoadHooks;
-use crate::program::commands::bench::row::LoadShape;
-use crate::program::sync_util::lock;
+use crate::commands::bench::load::LoadHooks;
+use crate::commands::bench::row::LoadShape;
+use crate::sync_util::lock;
 
 /// Timeout of a call. Longer than etcd's own request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -222,7 +222,7 @@ mod tests {
         end.insert("grpc-status", status.parse().expect("a header"));
         end.insert("grpc-message", message.parse().expect("a header"));
         let mut sending = sender.send_response(Response::new(()), false)?;
-        sending.send_data(crate::program::clients::grpc::frame(b""), false)?;
+        sending.send_data(crate::clients::grpc::frame(b""), false)?;
         sending.send_trailers(end)
     }
 

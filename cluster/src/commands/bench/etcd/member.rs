@@ -10,7 +10,7 @@ use paxosctl_engine::workload::Model;
 use serde::{Deserialize, Serialize};
 
 use super::Program;
-use crate::program::process::{DIE_WITH_PARENT, NodeSpec};
+use crate::process::{DIE_WITH_PARENT, NodeSpec};
 
 /// Members log only errors, so that logging does not affect the measurement.
 const QUIET: &str = "--logger zap --log-level error --log-outputs stderr";

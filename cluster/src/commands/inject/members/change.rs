@@ -10,23 +10,23 @@ use std::time::Duration;
 use paxosctl_engine::fault::MembersChange;
 use paxosctl_engine::schedule::ClusterView;
 use paxosctl_engine::under_test::{Action, NodeChange};
+use paxosctl_faults::ServerId;
 use paxosctl_node::ids::format_servers;
 use paxosctl_node::io::RealDisk;
 use paxosctl_node::wal::Log;
-use paxosctl_tables::ServerId;
 
 use super::super::apply::{resolve_target, submit};
 use super::super::handle::ClusterHandle;
 use super::super::outcome::Outcome;
 use super::query_membership;
-use crate::program::cli::ClusterArg;
-use crate::program::clock::monotonic;
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::membership::MembershipGoal;
-use crate::program::output::note;
-use crate::program::state::{Clusters, RawFault, RunningCluster};
-use crate::program::supervisor::{Connection, FaultAction, FaultRequest, Report, Response};
+use crate::cli::ClusterArg;
+use crate::clock::monotonic;
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::membership::MembershipGoal;
+use crate::output::note;
+use crate::state::{Clusters, RawFault, RunningCluster};
+use crate::supervisor::{Connection, FaultAction, FaultRequest, Report, Response};
 
 /// Interval between progress messages.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);

@@ -7,10 +7,10 @@ use paxosctl_engine::fault::MembersChange;
 use paxosctl_node::members::Members;
 
 use super::outcome::Outcome;
-use crate::program::cli::MembersCommand;
-use crate::program::exit::{Exit, Failure};
-use crate::program::membership::{MembershipView, ServerEndpoints};
-use crate::program::state::Clusters;
+use crate::cli::MembersCommand;
+use crate::exit::{Exit, Failure};
+use crate::membership::{MembershipView, ServerEndpoints};
+use crate::state::Clusters;
 
 /// Shows or changes the membership.
 pub fn members(clusters: &Clusters, args: MembersCommand) -> Result<Exit, Failure> {

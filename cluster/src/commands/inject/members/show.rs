@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_tables::ServerId;
+use paxosctl_faults::ServerId;
 use serde::Serialize;
 
 use super::query_membership;
-use crate::program::exit::{Exit, Failure};
-use crate::program::membership::{MembershipView, ServerEndpoints};
-use crate::program::output::{columns, note, print};
-use crate::program::state::Clusters;
+use crate::exit::{Exit, Failure};
+use crate::membership::{MembershipView, ServerEndpoints};
+use crate::output::{columns, note, print};
+use crate::state::Clusters;
 
 /// One server in the listing.
 #[derive(Debug, PartialEq, Eq, Serialize)]

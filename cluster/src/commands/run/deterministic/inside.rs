@@ -13,12 +13,12 @@ use paxosctl_engine::under_test::Backend;
 use paxosctl_sim::{Options, Summary, Supervisor, guest};
 
 use super::{Job, Message, export, save};
-use crate::program::backend::external::{self, ExternalBackend, InitialData};
-use crate::program::backend::maelstrom::MaelstromBackend;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::private_fs;
-use crate::program::state::{NODES_DIR, RunDir, RunLocation};
+use crate::backend::external::{self, ExternalBackend, InitialData};
+use crate::backend::maelstrom::MaelstromBackend;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::private_fs;
+use crate::state::{NODES_DIR, RunDir, RunLocation};
 
 /// Hidden first arguments.
 pub(super) const SUPERVISOR: &str = "simulation-supervisor";

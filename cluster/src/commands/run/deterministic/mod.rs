@@ -7,7 +7,7 @@ mod epoch;
 mod export;
 mod inside;
 mod secrets;
-pub(in crate::program::commands) mod stop_at;
+pub(in crate::commands) mod stop_at;
 mod surroundings;
 
 use std::io::{self, BufRead, BufReader, Write};
@@ -30,14 +30,14 @@ use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
 
 use super::save;
-use crate::program::backend::external;
-use crate::program::commands::check_run::{self, CheckedRun};
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::process::trial::is_trial;
-use crate::program::progress::{RunProgress, Update};
-use crate::program::redact;
-use crate::program::state::{Execution, RunDir, RunLocation, code, tree};
+use crate::backend::external;
+use crate::commands::check_run::{self, CheckedRun};
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::process::trial::is_trial;
+use crate::progress::{RunProgress, Update};
+use crate::redact;
+use crate::state::{Execution, RunDir, RunLocation, code, tree};
 pub use inside::serve_simulation;
 use surroundings::Surroundings;
 
@@ -88,7 +88,7 @@ impl CoverageUse {
     }
 }
 
-pub(in crate::program::commands) struct DeterministicRun<'a> {
+pub(in crate::commands) struct DeterministicRun<'a> {
     /// The plan with its random choices resolved.
     pub plan: &'a Plan,
     pub seed: u64,
@@ -101,7 +101,7 @@ pub(in crate::program::commands) struct DeterministicRun<'a> {
 }
 
 /// The reason that a plan cannot run under the supervisor, if that is known beforehand.
-pub(in crate::program::commands) fn refusal(plan: &Plan) -> Option<&'static str> {
+pub(in crate::commands) fn refusal(plan: &Plan) -> Option<&'static str> {
     let mut specs = plan
         .system
         .description()
@@ -115,7 +115,7 @@ pub(in crate::program::commands) fn refusal(plan: &Plan) -> Option<&'static str>
 
 /// # Errors
 /// This kernel or processor cannot simulate.
-pub(in crate::program::commands) fn check_machine() -> Result<(), Failure> {
+pub(in crate::commands) fn check_machine() -> Result<(), Failure> {
     paxosctl_sim::platform::obstacle().map_or(Ok(()), |reason| Err(Failure::Cluster(reason)))
 }
 

@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use crate::program::redact::{self, LogMasker};
-use crate::program::state::Execution;
+use crate::redact::{self, LogMasker};
+use crate::state::Execution;
 
 pub(super) fn has_password(path: &str) -> bool {
     redact::mask(path) != path

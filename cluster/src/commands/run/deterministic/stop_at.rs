@@ -16,16 +16,13 @@ use paxosctl_text::{sanitize, time};
 
 use super::super::RunRequest;
 use super::{DeterministicRun, Message, inside, save, start_failure};
-use crate::program::exit::{Exit, Failure};
-use crate::program::interrupt::Interrupt;
-use crate::program::output::{note, print};
-use crate::program::process::{Identity, nested_pids};
-use crate::program::state::{Execution, SupervisedCluster};
+use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
+use crate::output::{note, print};
+use crate::process::{Identity, nested_pids};
+use crate::state::{Execution, SupervisedCluster};
 
-pub(in crate::program::commands) fn run(
-    request: &RunRequest,
-    at: Duration,
-) -> Result<Exit, Failure> {
+pub(in crate::commands) fn run(request: &RunRequest, at: Duration) -> Result<Exit, Failure> {
     let planned = &request.runs.firsts[0];
     if request.runs.is_series() || planned.mode != ExecutionMode::Deterministic {
         return Err(Failure::Usage(

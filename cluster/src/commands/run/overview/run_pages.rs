@@ -8,8 +8,8 @@ use paxosctl_engine::under_test::ExecutionMode;
 use serde::Deserialize;
 
 use super::PassCounts;
-use crate::program::commands::run::paths::normalize;
-use crate::program::state::RunDir;
+use crate::commands::run::paths::normalize;
+use crate::state::RunDir;
 
 /// Depth of a run directory below a directory of artifacts: job, shard, run.
 const MAX_DEPTH: u32 = 3;

@@ -6,27 +6,27 @@ use std::time::Duration;
 
 use paxosctl_engine::name;
 use paxosctl_engine::workload::Outcome;
+use paxosctl_faults::ServerId;
+use paxosctl_faults::link::MessageKind;
 use paxosctl_node::client::{ClientRequest, EventRecorder, RecorderOutput};
 use paxosctl_node::event::NodeEvent;
 use paxosctl_node::ids::{ClientId, Slot};
 use paxosctl_node::io::{Client, ClientConfig, ClientWork};
 use paxosctl_node::wire::{ClusterKey, ServerStatus};
-use paxosctl_tables::ServerId;
-use paxosctl_tables::link::MessageKind;
 
 use super::super::DashboardState;
 use super::super::apply_events::describe_stored;
 use super::super::frame::Role;
 use super::{ClusterSource, PageRequest};
-use crate::program::backend::chat::BALANCER;
-use crate::program::clock::monotonic;
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::process::{EVENTS_FILE, Tail};
-use crate::program::state::{AnyCluster, Clusters, RunningCluster, RunningNode};
-use crate::program::status_client::StatusClient;
-use crate::program::supervisor::{Connection, ManualFault};
-use crate::program::sync_util::lock;
+use crate::backend::chat::BALANCER;
+use crate::clock::monotonic;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::process::{EVENTS_FILE, Tail};
+use crate::state::{AnyCluster, Clusters, RunningCluster, RunningNode};
+use crate::status_client::StatusClient;
+use crate::supervisor::{Connection, ManualFault};
+use crate::sync_util::lock;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// If more messages than this arrive in one frame, only the last slot is read.

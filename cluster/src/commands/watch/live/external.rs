@@ -9,11 +9,11 @@ use super::super::DashboardState;
 use super::super::apply_events::timestamp_us;
 use super::super::frame::{LogEntryKind, Role};
 use super::{ClusterSource, PageRequest};
-use crate::program::exit::Failure;
-use crate::program::interrupt::Interrupt;
-use crate::program::state::{AnyCluster, Clusters};
-use crate::program::supervisor::{Connection, DashboardData, ManualFault, Request, Response};
-use crate::program::sync_util::lock;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::state::{AnyCluster, Clusters};
+use crate::supervisor::{Connection, DashboardData, ManualFault, Request, Response};
+use crate::sync_util::lock;
 
 /// Name of the supervisor's client on the dashboard.
 const CLIENT: &str = "client";

@@ -1,6 +1,6 @@
 //! Lowers `port`, and the map form of `partition` and `isolate` that carries it.
 
-use paxosctl_tables::link::PortRange;
+use paxosctl_faults::link::PortRange;
 
 use crate::fault::partition::PARTITION;
 use crate::fault::{FaultKind, FaultSpec, SelectorKind, ports};

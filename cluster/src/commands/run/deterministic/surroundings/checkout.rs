@@ -6,8 +6,8 @@ use paxosctl_engine::plan::{Plan, Project, is_repository};
 use paxosctl_sim::{Summary, checksum};
 
 use super::{files, is_unchanged};
-use crate::program::commands::run::paths::normalize;
-use crate::program::state::Checkout;
+use crate::commands::run::paths::normalize;
+use crate::state::Checkout;
 
 const MAX_MARKERS: usize = 100;
 

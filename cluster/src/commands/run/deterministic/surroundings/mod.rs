@@ -16,9 +16,9 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_sim::{Listing, Placement, Summary, checksum, short_checksum};
 use serde::{Deserialize, Serialize};
 
-use crate::program::backend::common::installations::Installation;
-use crate::program::backend::common::programs::{find_program, search_path};
-use crate::program::state::{Checkout, Execution, Inputs, Platform};
+use crate::backend::common::installations::Installation;
+use crate::backend::common::programs::{find_program, search_path};
+use crate::state::{Checkout, Execution, Inputs, Platform};
 
 const MAX_RELOCATED_BYTES: u64 = 64 << 10;
 /// Prefixes that hold many installations, and so are never replaced.

@@ -11,4 +11,3 @@ mod sanitize;
 pub use decode::{DecodeError, decode};
 pub use numbers::{count, grouped, lines, percent, time, timestamp};
 pub use sanitize::{escape_ci_commands, is_unsafe_char, message, sanitize, truncate};
-
