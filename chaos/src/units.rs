@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use paxosctl_faults::host::{ClockRate, FURTHEST_JUMP, RATES_PERMILLE};
+use paxosctl_faults::host::{ClockRate, FURTHEST_JUMP};
 use paxosctl_faults::link::MessageKind;
 use paxosctl_node::net_faults::{Mode, ModeError};
 
@@ -311,9 +311,8 @@ pub(crate) fn signed_micros(by: Duration, back: bool) -> i64 {
     if back { -by_us } else { by_us }
 }
 
-/// The rate of a clock, as a multiple of the true rate or as a drift: `1.5`, `1.0002`, `+200ppm`, `-50ppm`. Returns an
-/// encoded [`ClockRate`].
-pub(crate) fn clock_rate(text: &str) -> Result<u32, ParseError> {
+/// The rate of a clock, as a multiple of the true rate or as a drift: `1.5`, `1.0002`, `+200ppm`, `-50ppm`.
+pub(crate) fn clock_rate(text: &str) -> Result<ClockRate, ParseError> {
     const HELP: &str = "write a multiple of real time from 0.01 to 100, such as 1.5 or 0.5";
     let error = |message: String| ParseError::whole(text, message, HELP);
     let input = text.trim().to_ascii_lowercase();
@@ -329,11 +328,12 @@ pub(crate) fn clock_rate(text: &str) -> Result<u32, ParseError> {
             help,
         ));
     };
-    let (min, max) = RATES_PERMILLE.into_inner();
-    if !(f64::from(min) * 1e3..=f64::from(max) * 1e3).contains(&millionths.round()) {
+    // The cast saturates, and makes NaN 0.
+    let rate = ClockRate::from_millionths(millionths.round() as u32);
+    if !ClockRate::ALLOWED.contains(&rate) {
         return Err(error(format!("`{text}` is out of range")));
     }
-    match ClockRate::from_millionths(millionths.round() as u32) {
+    match rate {
         ClockRate::TRUE if millionths == 1e6 => {
             Err(error("a clock rate of 1 has no effect".to_owned()))
         }
@@ -342,7 +342,7 @@ pub(crate) fn clock_rate(text: &str) -> Result<u32, ParseError> {
             format!("`{text}` is too close to a rate of 1"),
             "the smallest drift is 1ppm, a rate of 1.000001",
         )),
-        rate => Ok(rate.encode()),
+        rate => Ok(rate),
     }
 }
 

@@ -1,4 +1,5 @@
 use super::*;
+use paxosctl_faults::host::ClockRate;
 
 #[test]
 fn durations() {
@@ -71,12 +72,12 @@ fn clock_jumps_rates_and_sizes() {
         ("+200ppm", 1_000_200),
         ("-50 ppm", 999_950),
     ] {
-        let rate = clock_rate(text).map(ClockRate::decode);
+        let rate = clock_rate(text);
         assert_eq!(rate, Ok(ClockRate::from_millionths(millionths)), "{text}");
     }
-    assert_eq!(clock_rate("1.5"), Ok(1500));
-    assert_eq!(clock_rate("0.01"), Ok(10));
-    assert_eq!(clock_rate("2×"), Ok(2000));
+    assert_eq!(clock_rate("1.5"), Ok(ClockRate::from_millionths(1_500_000)));
+    assert_eq!(clock_rate("0.01"), Ok(ClockRate::from_millionths(10_000)));
+    assert_eq!(clock_rate("2×"), Ok(ClockRate::from_millionths(2_000_000)));
     for invalid in [
         "",
         "1",

@@ -429,9 +429,9 @@ fn describe_changes(changes: &[NodeChange]) -> String {
                 node,
                 before_us,
                 after_us,
-                rate_permille,
+                rate,
             } => {
-                let text = describe_clock_change(after_us - before_us, *rate_permille, None);
+                let text = describe_clock_change(after_us - before_us, *rate, None);
                 (node, text)
             }
             NodeChange::Flipped {
@@ -460,7 +460,9 @@ fn describe_changes(changes: &[NodeChange]) -> String {
             ),
             NodeChange::Joined { node, from } => (node, format!("votes from slot {from}")),
             NodeChange::Left { node, from } => (node, format!("stops voting at slot {from}")),
-            NodeChange::Stepped { node, printed } => (node, printed.clone()),
+            NodeChange::Stepped { node, printed } | NodeChange::ClockGap { node, gap: printed } => {
+                (node, printed.clone())
+            }
             NodeChange::Nothing { node, reason } => (node, format!("no effect: {reason}")),
         };
         match by_node.iter_mut().find(|(known, _)| known == node) {

@@ -7,6 +7,7 @@
 //! before it responds; a leader records whose promises it counted before it proposes; and every run of a server begins
 //! with the state recovered from its disk.
 
+use paxosctl_faults::host::ClockRate;
 use paxosctl_faults::link::LinkCount;
 use serde::{Deserialize, Serialize};
 
@@ -95,8 +96,8 @@ pub enum Event {
         generation: u64,
         before_us: i64,
         after_us: i64,
-        #[serde(with = "paxosctl_faults::host::permille")]
-        rate_permille: u32,
+        #[serde(rename = "rate_permille")]
+        rate: ClockRate,
     },
     /// The WAL was corrupt at this offset. It was set aside, and the server starts an empty one.
     LogSetAside {

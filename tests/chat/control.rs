@@ -29,7 +29,7 @@ fn start_with(spec: ClusterSpec) -> ChatBackend {
 
 /// Polls, and asserts that no node has died.
 fn poll(backend: &mut ChatBackend) -> Vec<Observation> {
-    let observed = backend.poll(backend.now() + Duration::from_millis(1));
+    let observed = stub_cluster::poll_for(backend, Duration::from_millis(1));
     let is_death = |observation: &Observation| matches!(observation, Observation::Died { .. });
     assert!(!observed.iter().any(is_death), "{observed:?}");
     observed
@@ -203,7 +203,12 @@ fn a_rollback_does_not_bring_a_replaced_disk_back() {
             .then_some(())
     });
     kill(&mut backend, &["s3"]);
-    let rollback = Action::damage(names(&["s3"]), DiskDamage::RollBack, None, 1);
+    let rollback = Action::Damage {
+        nodes: names(&["s3"]),
+        damage: DiskDamage::RollBack,
+        files: None,
+        seed: 1,
+    };
     assert_eq!(kinds(&apply(&mut backend, rollback)), "nothing");
 }
 

@@ -11,7 +11,7 @@ use paxosctl_faults::link::{LinkFault, Rule, Side};
 use paxosctl_node::event::Event;
 
 use crate::support::stub_cluster::{
-    ObservationQueue, apply, kill, names, node_pid, noop, pause, restart, start,
+    ObservationQueue, apply, kill, names, node_pid, noop, pause, poll_for, restart, start,
 };
 use crate::support::{Workdir, wait_until};
 
@@ -25,7 +25,7 @@ fn cluster_starts_and_leaves_no_process() {
         .collect();
     assert_eq!(nodes, ["balancer", "s1", "s2", "s3", "ann"]);
     // Events from before the cluster was ready have time 0.
-    let first = backend.poll(Duration::ZERO);
+    let first = poll_for(&mut backend, Duration::ZERO);
     assert!(matches!(
         &first[0],
         Observation::Node { event, .. } if event.at_us == 0 && matches!(event.event, Event::Started { .. })
@@ -66,7 +66,7 @@ fn kill_and_start_are_observed() {
         [noop("s1", "it is already running")]
     );
     // No exit was reported as unexpected.
-    let observed = backend.poll(backend.now());
+    let observed = poll_for(&mut backend, Duration::ZERO);
     let died = observed
         .iter()
         .any(|observation| matches!(observation, Observation::Died { .. }));
@@ -136,6 +136,7 @@ fn link_tables_reach_running_paused_and_dead_nodes() {
         to: "s2".into(),
         kinds: Vec::new(),
         types: Vec::new(),
+        ports: Vec::new(),
         on: Side::Send,
         probability: 1.0,
         what: LinkFault::Drop,
@@ -262,7 +263,7 @@ fn clients_receive_operations_and_exit_gracefully() {
     });
     let (bob, load) = (node_pid(&backend, "bob"), node_pid(&backend, "load1"));
     wait_until("the clients end", || {
-        let new = backend.poll(backend.now() + Duration::from_millis(10));
+        let new = poll_for(&mut backend, Duration::from_millis(10));
         let died = |observation: &Observation| matches!(observation, Observation::Died { .. });
         assert!(!new.iter().any(died), "{new:?}");
         let gone = |pid: u32| !PathBuf::from(format!("/proc/{pid}")).exists();

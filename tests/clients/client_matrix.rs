@@ -64,7 +64,7 @@ impl Fixture {
     fn supports(&self, workload: Model) -> bool {
         match self.protocol {
             // The description determines which workloads an HTTP API supports.
-            Some(protocol) if protocol.name != "http" => workload.has_client(protocol),
+            Some(protocol) if protocol.name != "http" => protocol.supports(workload),
             _ => self.offered.contains(&workload),
         }
     }

@@ -4,9 +4,7 @@ mod stores;
 
 use std::fs;
 
-use paxosctl_faults::host::{HostFault, HostFaults, UnsyncedPolicy};
-use paxosctl_faults::internal::{IoFault, ServerFault, ServerRule};
-use paxosctl_hosts::internal::set_disk_rules;
+use paxosctl_faults::host::{HostFault, HostFaultRule, HostFaults, IoFault, UnsyncedPolicy};
 use serde_json::json;
 
 use crate::harness::{Need, require};
@@ -141,14 +139,17 @@ fn the_chat_and_maelstrom_refuse_the_faults() {
     }
 }
 
-fn inject(machine: &DiskHost, fault: ServerFault) {
-    let rule = ServerRule {
+fn inject(machine: &DiskHost, fault: HostFault) {
+    let rule = HostFaultRule {
         id: "f1".into(),
         node: "s1".into(),
         files: None,
         what: fault,
     };
-    set_disk_rules(&machine.disk, 1, &[rule]);
+    machine.disk.set_faults(&HostFaults {
+        generation: 1,
+        rules: vec![rule],
+    });
 }
 
 fn await_hits(machine: &DiskHost, hits: u64) {
@@ -160,7 +161,7 @@ fn await_hits(machine: &DiskHost, hits: u64) {
 fn a_hung_disk_holds_writes_and_syncs_until_the_heal() {
     let mut machine = DiskHost::new();
     machine.run_shell("echo old >old; mkdir done");
-    inject(&machine, ServerFault::Io(IoFault::Hang));
+    inject(&machine, HostFault::Io(IoFault::Hang));
     machine.run_shell(
         "(echo new >>new; mkdir done/write) & (sync -f .; mkdir done/syncfs) & (sync old; mkdir done/fsync) &",
     );
@@ -176,7 +177,7 @@ fn a_hung_disk_holds_writes_and_syncs_until_the_heal() {
 #[apply(fast!)]
 fn the_hung_write_of_a_killed_server_never_happens() {
     let mut machine = DiskHost::new();
-    inject(&machine, ServerFault::Io(IoFault::Hang));
+    inject(&machine, HostFault::Io(IoFault::Hang));
     machine.run_shell("echo new >>x &");
     await_hits(&machine, 1);
     machine.boot();
@@ -187,7 +188,7 @@ fn the_hung_write_of_a_killed_server_never_happens() {
 #[apply(fast!)]
 fn fail_fsync_fails_syncfs_but_not_sync() {
     let mut machine = DiskHost::new();
-    inject(&machine, ServerFault::Host(HostFault::FailSync));
+    inject(&machine, HostFault::FailSync);
     let out =
         machine.run_shell("echo old >x; sync; echo new 1<>x; sync -f . || echo failed; sync -f .");
     assert!(out.ends_with("failed\n"), "{out}");
@@ -199,7 +200,7 @@ fn fail_fsync_fails_syncfs_but_not_sync() {
 fn fail_read_reaches_a_file_that_is_open_and_cached() {
     let mut machine = DiskHost::new();
     machine.run_shell("echo data >x; exec 3<x; sleep 600 & cat x");
-    inject(&machine, ServerFault::Io(IoFault::ReadError));
+    inject(&machine, HostFault::Io(IoFault::ReadError));
     wait_until("a read fails", || {
         let out = machine.run_shell("cat x 2>/dev/null || echo failed");
         (out == "failed\n").then_some(())

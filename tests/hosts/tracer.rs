@@ -15,6 +15,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use nix::libc::{self, clockid_t, timespec};
 use nix::unistd::Pid;
 use paxosctl_engine::fault::UnsyncedPolicy;
+use paxosctl_faults::host::ClockRate;
 use paxosctl_hosts::{ClockSetting, Disk, Host, HostSpec};
 
 use crate::harness::{Need, require};
@@ -56,11 +57,9 @@ impl ClockedHost {
         }
     }
 
-    fn set(&mut self, ahead_us: i64, rate_permille: u32) -> i64 {
-        let setting = ClockSetting {
-            ahead_us,
-            rate_permille,
-        };
+    fn set(&mut self, ahead_us: i64, permille: u32) -> i64 {
+        let rate = ClockRate::from_millionths(permille * 1000);
+        let setting = ClockSetting { ahead_us, rate };
         let set = self.host.set_clock(setting);
         set.expect("it can be set").after_us
     }

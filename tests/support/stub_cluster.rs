@@ -2,11 +2,12 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use paxosctl::internal::Interrupt;
 use paxosctl::internal::Runtime;
 use paxosctl::internal::{ChatBackend, ClusterSpec, StartError};
-use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation};
+use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation, observe};
 
 use super::{TEST_TIMEOUT, Workdir};
 
@@ -31,10 +32,13 @@ pub fn names(names: &[&str]) -> Vec<String> {
 }
 
 pub fn apply(backend: &mut ChatBackend, action: Action) -> Vec<NodeChange> {
-    backend
-        .apply(&action)
-        .expect("the action is carried out")
-        .changes
+    backend.apply(&action).expect("the action is carried out")
+}
+
+/// Waits this long at most for observations.
+pub fn poll_for(backend: &mut dyn Backend, timeout: Duration) -> Vec<Observation> {
+    let until = backend.now() + timeout;
+    observe(backend, until)
 }
 
 pub fn kill(backend: &mut ChatBackend, nodes: &[&str]) -> Vec<NodeChange> {
@@ -87,7 +91,7 @@ impl ObservationQueue {
                 }
             }
             assert!(backend.now() < deadline, "it was never observed");
-            self.0.extend(backend.poll(deadline));
+            self.0.extend(observe(backend, deadline));
         }
     }
 }

@@ -56,7 +56,7 @@ expect: {acked: 100%}
 pub fn write_synthetic_run(workdir: &Workdir, name: &str, operations: u64) -> PathBuf {
     let plan =
         plan::load(&workdir.write_file(&format!("{name}.yaml"), PLAN)).expect("a sound plan");
-    let json = serde_json::to_string(&plan).expect("a plan is JSON");
+    let json = plan.to_json();
     let dir = workdir.path().join(name);
     workdir.write_file(&format!("{name}/plan.json"), &json);
     let file = File::create(dir.join("history.jsonl")).expect("a file");

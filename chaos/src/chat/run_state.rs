@@ -285,6 +285,7 @@ impl StateTracker for ChatRunState {
             | NodeChange::MachineLater { .. }
             | NodeChange::Clock { .. }
             | NodeChange::Stepped { .. }
+            | NodeChange::ClockGap { .. }
             | NodeChange::Joined { .. }
             | NodeChange::PowerLost { .. }
             | NodeChange::FilesRemoved { .. }

@@ -145,13 +145,12 @@ pub(super) fn rules<'a>(injection: &'a Injection) -> impl Iterator<Item = &'a Ru
 
 /// Whether an injection is a link fault that is limited to ports.
 pub(super) fn is_port_fault(injection: &Injection) -> bool {
-    rules(injection).any(|rule| !rule.ports().is_empty())
+    rules(injection).any(|rule| !rule.ports.is_empty())
 }
 
 /// Whether an injection's rules affect everything that is sent on their links.
 fn affects_all_messages(injection: &Injection) -> bool {
-    rules(injection)
-        .all(|rule| rule.probability >= 1.0 && rule.kinds.is_empty() && rule.types.is_empty())
+    rules(injection).all(|rule| rule.probability >= 1.0 && rule.selects_all())
 }
 
 /// The fault among `actions` that terminated a server while this line's operator action ran on it and then failed.
@@ -334,7 +333,7 @@ fn no_effect(line: &ActionLine, state: &str) -> Option<String> {
                     NodeChange::Exited { node: at, .. },
                 )
                 | (
-                    Action::Damage { .. } | Action::DamageFiles { .. },
+                    Action::Damage { .. },
                     NodeChange::Flipped { node: at, .. }
                     | NodeChange::Wiped { node: at, .. }
                     | NodeChange::FilesRemoved { node: at, .. }
@@ -475,7 +474,9 @@ fn describe_effect(base: &CheckBase, injection: &Injection, impact: &dyn FaultIm
             NodeChange::Joined { node, from } => format!("{node} votes from slot {from} on"),
             NodeChange::Left { node, from } => format!("{node} stops voting at slot {from}"),
             NodeChange::Stepped { node, printed } if printed.is_empty() => format!("{node}: done"),
-            NodeChange::Stepped { node, printed } => format!("{node}: {}", sanitize(printed)),
+            NodeChange::Stepped { node, printed } | NodeChange::ClockGap { node, gap: printed } => {
+                format!("{node}: {}", sanitize(printed))
+            }
             NodeChange::Nothing { node, reason } => {
                 let mut own = injection
                     .breaks
@@ -493,11 +494,10 @@ fn describe_effect(base: &CheckBase, injection: &Injection, impact: &dyn FaultIm
                 node,
                 before_us,
                 after_us,
-                rate_permille,
+                rate,
             } => {
                 let drift_us = clock_drift_us(base, injection, node);
-                let description =
-                    describe_clock_change(after_us - before_us, *rate_permille, drift_us);
+                let description = describe_clock_change(after_us - before_us, *rate, drift_us);
                 format!("{node}: {description}")
             }
             NodeChange::Flipped {

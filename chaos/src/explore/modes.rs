@@ -84,9 +84,12 @@ impl Subject {
 
     /// The description, if the search chooses its own operations and may add deletions.
     fn deleting_system(&self) -> Option<&Description> {
-        let is_free =
-            !self.has_released_types && self.base.traffic.is_empty() && self.is_observable();
-        self.base.system.description().filter(|_| is_free)
+        let is_free = self.base.traffic.is_empty() && self.is_observable();
+        if is_free {
+            self.base.system.description()
+        } else {
+            None
+        }
     }
 
     /// A note for each workload whose deletion the search must leave out.

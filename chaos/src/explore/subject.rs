@@ -15,8 +15,6 @@ use crate::workload::Model;
 pub struct Subject {
     /// Whether the runs are in virtual time.
     pub is_simulated: bool,
-    /// Whether generated plans must fit the released Rust types, which have no `delete`, `remove` or `members`.
-    pub has_released_types: bool,
     pub(super) base: Plan,
     /// The `random` blocks of the user's plan, which no run uses.
     random: Vec<RandomFaults>,
@@ -62,7 +60,6 @@ impl Subject {
         }
         Subject {
             is_simulated: false,
-            has_released_types: false,
             base,
             random: Vec::new(),
             system: Some(system),
@@ -83,7 +80,7 @@ impl Subject {
         let traffic = &mut base.traffic;
         traffic.retain(|item| matches!(item.what, TrafficAction::Load { .. }));
         // The generators aim faults at all servers.
-        if base.topology.members.take().is_some() {
+        if base.cluster.members.take().is_some() {
             base.faults.clear();
         }
         let mut kinds = base.faults.iter().map(|fault| fault.spec.kind);
@@ -93,7 +90,6 @@ impl Subject {
         }
         Subject {
             is_simulated: false,
-            has_released_types: false,
             random,
             system: None,
             workloads: vec![base.workload],
@@ -241,7 +237,7 @@ impl Subject {
     pub(super) fn parts(&self, candidate: &Candidate) -> emit::Parts {
         let mut plan = self.base.clone();
         plan.cluster.servers = candidate.servers;
-        plan.topology.members = candidate.members;
+        plan.cluster.members = candidate.members;
         plan.faults.retain(|_| candidate.has_own_faults);
         plan.cluster.disk = plan
             .cluster

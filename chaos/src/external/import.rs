@@ -9,7 +9,7 @@ use paxosctl_judge::workloads::{self, Imported, NEVER};
 
 use super::check::{Context, judge_operations};
 use super::{OpHistory, timeline};
-use crate::history::{HistoryEnding, OPERATIONS_VERSION, Phase, RunHeader, RunRecord};
+use crate::history::{HistoryEnding, Phase, RunHeader, RunRecord, VERSION};
 use crate::plan::{Plan, parse};
 use crate::report::Timeline;
 use crate::result::{RunResult, Verdict};
@@ -70,12 +70,8 @@ pub struct CheckedHistory {
 /// The input is not a valid history for this workload.
 pub fn check(input: &mut dyn BufRead, request: &Request) -> Result<CheckedHistory, ImportError> {
     let (keys_in_values, memory_limit) = (request.keys_in_values, request.memory_limit);
-    let (imported, export) = workloads::import_with_end(
-        input,
-        &request.workload.base(),
-        keys_in_values,
-        memory_limit,
-    )?;
+    let (imported, export) =
+        workloads::import_with_end(input, &request.workload, keys_in_values, memory_limit)?;
     let history = to_op_history(imported, (&request.file, &request.command));
     let run_checks = |workload: &Workload| {
         let plan = plan("history".as_ref(), workload, request.claim);
@@ -131,7 +127,7 @@ pub fn import(
     memory_limit: usize,
     (file, command): (&str, &str),
 ) -> Result<OpHistory, ImportError> {
-    let imported = workloads::import(input, &workload.base(), keys_in_values, memory_limit)?;
+    let imported = workloads::import(input, &workload, keys_in_values, memory_limit)?;
     Ok(to_op_history(imported, (file, command)))
 }
 
@@ -142,7 +138,7 @@ fn to_op_history(imported: Imported, (file, command): (&str, &str)) -> OpHistory
         end_us,
     } = imported;
     let mut record = RunRecord::new(RunHeader {
-        version: OPERATIONS_VERSION,
+        version: VERSION,
         plan: file.to_owned(),
         seed: 0,
         servers: Vec::new(),

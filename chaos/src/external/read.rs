@@ -8,8 +8,7 @@ use paxosctl_judge::workloads::{History, NEVER, NO_SERVER, Operation, Process};
 use super::history::OpHistory;
 use super::parse::{Item, ParsedChunk};
 use crate::history::{
-    self, DELETIONS_VERSION, HistoryError, HistorySink, IntMap, Line, OPERATIONS_VERSION,
-    RunHeader, RunRecord, malformed_line, push,
+    self, HistoryError, HistorySink, IntMap, Line, RunHeader, RunRecord, malformed_line, push,
 };
 use crate::workload::Outcome;
 use crate::workload::interner::{ValueId, ValueRemapper};
@@ -129,7 +128,7 @@ impl HistoryBuilder {
                     error: ValueId::NOTHING,
                     process,
                     server: NO_SERVER,
-                    function: function.base(),
+                    function: function.recorded_as(),
                     outcome: Outcome::Unknown,
                 };
                 let index = history.asked.operations.len() as u32;
@@ -228,13 +227,7 @@ impl HistoryBuilder {
         if self.history.is_some() {
             return Err("a second `run` line: two histories in one file".to_string());
         }
-        if !(OPERATIONS_VERSION..=DELETIONS_VERSION).contains(&header.version) {
-            return Err(format!(
-                "the history has format version {}, and this program reads versions \
-                 {OPERATIONS_VERSION} and {DELETIONS_VERSION} for systems that are not the chat",
-                header.version
-            ));
-        }
+        header.check_version()?;
         if header.servers.is_empty() {
             return Err("the `run` line names no servers".to_string());
         }

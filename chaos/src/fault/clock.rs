@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use paxosctl_faults::host::HostFault;
-use paxosctl_faults::internal::ServerFault;
+use paxosctl_faults::host::{ClockRate, HostFault};
 use rand::RngExt;
 
 use super::{
@@ -70,14 +69,11 @@ fn effect(params: &Params) -> FaultEffect {
         Some(ParamValue::Jump { by, back }) => signed_micros(*by, *back),
         _ => 0,
     };
-    let rate_permille = match params.get("rate") {
-        Some(ParamValue::Rate(permille)) => *permille,
-        _ => 1000,
+    let rate = match params.get("rate") {
+        Some(ParamValue::Rate(rate)) => *rate,
+        _ => ClockRate::TRUE,
     };
-    FaultEffect::Machine(ServerFault::Host(HostFault::Clock {
-        jump_us,
-        rate_permille,
-    }))
+    FaultEffect::Machine(HostFault::Clock { jump_us, rate })
 }
 
 fn validate(params: &Params) -> Vec<ParamError> {
@@ -102,10 +98,14 @@ fn draw(draw: &mut FaultGenerator) -> Option<GeneratedFault> {
         let by = draw.between((Duration::from_secs(1), Duration::from_secs(60)));
         let back = draw.rng.random();
         ("jump", ParamValue::Jump { by, back })
-    } else if draw.rng.random() {
-        ("rate", ParamValue::Rate(draw.rng.random_range(300..=900)))
     } else {
-        ("rate", ParamValue::Rate(draw.rng.random_range(1100..=3000)))
+        let permille = if draw.rng.random() {
+            300..=900
+        } else {
+            1100..=3000
+        };
+        let rate = ClockRate::from_millionths(1000 * draw.rng.random_range(permille));
+        ("rate", ParamValue::Rate(rate))
     };
     Some(draw.on_one_server()?.with_param(key, value))
 }

@@ -1,7 +1,6 @@
 //! Fills a disk: `disk_full: s3`, or with some free space left: `disk_full: {node: s3, after: 64KiB}`.
 
 use paxosctl_faults::host::HostFault;
-use paxosctl_faults::internal::ServerFault;
 use rand::RngExt;
 
 use super::disk_common::{DISKLESS, FILE};
@@ -44,7 +43,7 @@ pub static DISK_FULL: FaultKind = FaultKind {
         SelectorKind::Servers,
         &|params| {
             let after_bytes = params.bytes("after");
-            FaultEffect::Machine(ServerFault::Host(HostFault::Full { after_bytes }))
+            FaultEffect::Machine(HostFault::Full { after_bytes })
         },
     )
 };

@@ -1,7 +1,7 @@
 //! The primitive effects to which all fault kinds reduce.
 
+use paxosctl_faults::host::HostFault;
 pub use paxosctl_faults::host::{LogRegion, UnsyncedPolicy};
-use paxosctl_faults::internal::ServerFault;
 use paxosctl_faults::link::LinkFault;
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +23,7 @@ pub enum FaultEffect {
     /// Puts servers into test modes of the original system.
     Modes,
     /// A rule on a server, such as a disk or clock fault.
-    Machine(ServerFault),
+    Machine(HostFault),
     /// Kills servers and damages their disks while they are down.
     Damage(DiskDamage),
     /// Adds, removes or replaces a server.
@@ -66,11 +66,6 @@ impl FaultEffect {
         }
     }
 
-    /// Whether the released Rust type can hold the effect.
-    pub(crate) fn is_released(&self) -> bool {
-        !matches!(self, FaultEffect::Machine(fault) if !matches!(fault, ServerFault::Host(_)))
-    }
-
     /// Whether the effect is applied once and needs no healing.
     pub fn is_instantaneous(&self) -> bool {
         matches!(self.heal_policy(), HealPolicy::AtOnce | HealPolicy::Never)
@@ -108,7 +103,7 @@ impl FaultEffect {
 
     /// Whether the effect changes an address, or the lookups of a name.
     pub fn is_address_fault(&self) -> bool {
-        matches!(self, FaultEffect::Machine(ServerFault::Address(_)))
+        matches!(self, FaultEffect::Machine(HostFault::Address(_)))
     }
 
     /// Whether the server loses its Paxos promises and so never votes again.

@@ -1,7 +1,6 @@
 //! Makes the next fsync fail: `fail_fsync: leader`.
 
 use paxosctl_faults::host::HostFault;
-use paxosctl_faults::internal::ServerFault;
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{
@@ -31,6 +30,6 @@ pub static FAIL_FSYNC: FaultKind = FaultKind {
         "fail_fsync",
         "Make servers' next fsync fail",
         SelectorKind::Servers,
-        &|_| FaultEffect::Machine(ServerFault::Host(HostFault::FailSync)),
+        &|_| FaultEffect::Machine(HostFault::FailSync),
     )
 };

@@ -1,6 +1,6 @@
 //! Makes other nodes' lookups of a server's names fail until the heal: `fail_lookup: s2`.
 
-use paxosctl_faults::internal::{AddressFault, ServerFault};
+use paxosctl_faults::host::{AddressFault, HostFault};
 
 use super::address_common::WITHOUT_NAMES;
 use super::disk_common::CLAIMED_BY_NAME;
@@ -19,6 +19,6 @@ pub static FAIL_LOOKUP: FaultKind = FaultKind {
         "fail_lookup",
         "Make lookups of servers' names fail (NXDOMAIN)",
         SelectorKind::Servers,
-        &|_| FaultEffect::Machine(ServerFault::Address(AddressFault::FailedLookup)),
+        &|_| FaultEffect::Machine(HostFault::Address(AddressFault::FailedLookup)),
     )
 };

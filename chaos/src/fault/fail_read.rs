@@ -1,6 +1,6 @@
 //! Makes reads fail until the heal: `fail_read: s2`, or those of some files: `fail_read: {node: s2, file: "*.sst"}`.
 
-use paxosctl_faults::internal::{IoFault, ServerFault};
+use paxosctl_faults::host::{HostFault, IoFault};
 
 use super::disk_common::{CLAIMED_BY_NAME, FILE, WITHOUT_FUSE};
 use super::{FaultEffect, FaultGenerator, FaultKind, SearchProfile, SelectorKind};
@@ -19,6 +19,6 @@ pub static FAIL_READ: FaultKind = FaultKind {
         "fail_read",
         "Make servers' file reads fail (EIO)",
         SelectorKind::Servers,
-        &|_| FaultEffect::Machine(ServerFault::Io(IoFault::ReadError)),
+        &|_| FaultEffect::Machine(HostFault::Io(IoFault::ReadError)),
     )
 };

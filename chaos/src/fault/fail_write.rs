@@ -1,6 +1,6 @@
 //! Makes writes fail until the heal: `fail_write: leader`, or some of them: `fail_write: {node: s2, probability: 10%}`.
 
-use paxosctl_faults::internal::{IoFault, ServerFault};
+use paxosctl_faults::host::{HostFault, IoFault};
 
 use super::disk_common::{CLAIMED_BY_NAME, FILE, WITHOUT_FUSE};
 use super::{
@@ -31,7 +31,7 @@ pub static FAIL_WRITE: FaultKind = FaultKind {
         SelectorKind::Servers,
         &|params| {
             let probability_ppm = (params.share("probability") * 1e6).round() as u32;
-            FaultEffect::Machine(ServerFault::Io(IoFault::WriteError { probability_ppm }))
+            FaultEffect::Machine(HostFault::Io(IoFault::WriteError { probability_ppm }))
         },
     )
 };

@@ -1,6 +1,6 @@
 //! Blocks writes and syncs until the heal, while the server keeps running: `hang_disk: leader`.
 
-use paxosctl_faults::internal::{IoFault, ServerFault};
+use paxosctl_faults::host::{HostFault, IoFault};
 
 use super::disk_common::{CLAIMED_BY_NAME, FILE, WITHOUT_FUSE};
 use super::{FaultEffect, FaultGenerator, FaultKind, SearchProfile, SelectorKind};
@@ -20,6 +20,6 @@ pub static HANG_DISK: FaultKind = FaultKind {
         "hang_disk",
         "Block servers' writes and syncs until the heal",
         SelectorKind::Servers,
-        &|_| FaultEffect::Machine(ServerFault::Io(IoFault::Hang)),
+        &|_| FaultEffect::Machine(HostFault::Io(IoFault::Hang)),
     )
 };

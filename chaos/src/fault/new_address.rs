@@ -1,6 +1,6 @@
 //! Restarts a server under another address, as a rescheduled container does: `new_address: s2`.
 
-use paxosctl_faults::internal::{AddressFault, ServerFault};
+use paxosctl_faults::host::{AddressFault, HostFault};
 
 use super::address_common::WITHOUT_NAMES;
 use super::disk_common::CLAIMED_BY_NAME;
@@ -19,6 +19,6 @@ pub static NEW_ADDRESS: FaultKind = FaultKind {
         "new_address",
         "Kill servers, and give them another IP address",
         SelectorKind::Servers,
-        &|_| FaultEffect::Machine(ServerFault::Address(AddressFault::Change)),
+        &|_| FaultEffect::Machine(HostFault::Address(AddressFault::Change)),
     )
 };

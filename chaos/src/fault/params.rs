@@ -105,8 +105,7 @@ pub enum ParamValue {
         by: Duration,
         back: bool,
     },
-    /// In thousandths of the true speed, or a finer rate from [`ClockRate::encode`].
-    Rate(u32),
+    Rate(ClockRate),
     Word(&'static str),
     Kinds(Vec<net_faults::MessageKind>),
     Types(Vec<String>),
@@ -130,7 +129,7 @@ impl ParamValue {
                 let sign = if *back { "-" } else { "" };
                 format!("{sign}{}", units::show_jump(*by))
             }
-            ParamValue::Rate(permille) => ClockRate::decode(*permille).to_string(),
+            ParamValue::Rate(rate) => rate.to_string(),
             ParamValue::Word(name) => (*name).to_owned(),
             ParamValue::Text(text) => text.clone(),
         };

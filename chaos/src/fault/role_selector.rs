@@ -2,10 +2,12 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
 use crate::name;
 
 /// Selects servers by role, shard or key.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RoleSelector {
     /// Some servers of a role, such as `data`, or of a shard, such as `data.2`.
     Of { pick: Pick, group: String },
@@ -18,8 +20,7 @@ pub enum RoleSelector {
 }
 
 /// The servers that a [`RoleSelector`] takes from its role.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Pick {
     All,
     Random(u16),

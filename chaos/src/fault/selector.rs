@@ -21,7 +21,6 @@ pub enum Selector {
 
 /// Selects nodes. Resolved at injection time.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(remote = "Self")] // See `stored::selector`.
 pub enum NodeSelector {
     Named(Vec<String>),
     Leader,
@@ -45,10 +44,8 @@ pub enum NodeSelector {
     /// The union of these selectors, without duplicates.
     Several(Vec<NodeSelector>),
     /// Servers by role, shard or key.
-    #[serde(skip)]
     Role(RoleSelector),
     /// The server that fired the fault's trigger: `trigger()`.
-    #[serde(skip)]
     Trigger,
 }
 

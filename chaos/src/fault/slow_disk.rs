@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use paxosctl_faults::host::{HostFault, MAX_SYNC_DELAY};
-use paxosctl_faults::internal::ServerFault;
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{
@@ -72,11 +71,11 @@ pub static SLOW_DISK: FaultKind = FaultKind {
         "Add latency to servers' fsync calls",
         SelectorKind::Servers,
         &|params| {
-            FaultEffect::Machine(ServerFault::Host(HostFault::SlowSync {
+            FaultEffect::Machine(HostFault::SlowSync {
                 by_us: micros(params.time("by")),
                 jitter_us: micros(params.time("jitter")),
                 probability: params.share("probability"),
-            }))
+            })
         },
     )
 };

@@ -1,6 +1,6 @@
 //! Makes a server's names resolve to its previous address until the heal: `stale_lookup: s2`.
 
-use paxosctl_faults::internal::{AddressFault, ServerFault};
+use paxosctl_faults::host::{AddressFault, HostFault};
 
 use super::address_common::WITHOUT_NAMES;
 use super::disk_common::CLAIMED_BY_NAME;
@@ -19,6 +19,6 @@ pub static STALE_LOOKUP: FaultKind = FaultKind {
         "stale_lookup",
         "Make servers' names resolve to their previous addresses",
         SelectorKind::Servers,
-        &|_| FaultEffect::Machine(ServerFault::Address(AddressFault::StaleLookup)),
+        &|_| FaultEffect::Machine(HostFault::Address(AddressFault::StaleLookup)),
     )
 };

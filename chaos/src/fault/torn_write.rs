@@ -1,7 +1,6 @@
 //! Crashes a server in the middle of a write: `torn_write: random(1)`.
 
 use paxosctl_faults::host::HostFault;
-use paxosctl_faults::internal::ServerFault;
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{
@@ -33,6 +32,6 @@ pub static TORN_WRITE: FaultKind = FaultKind {
         "torn_write",
         "Kill servers in the middle of their next write (a torn write)",
         SelectorKind::Servers,
-        &|_| FaultEffect::Machine(ServerFault::Host(HostFault::TornAppend)),
+        &|_| FaultEffect::Machine(HostFault::TornAppend),
     )
 };

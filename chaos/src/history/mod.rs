@@ -16,6 +16,7 @@ mod process_scan;
 mod process_states;
 mod read;
 mod run_record;
+mod upgrade;
 mod vec_growth;
 mod write;
 
@@ -51,10 +52,9 @@ use crate::under_test::{
 pub use crate::units::micros;
 use crate::workload::{Call, Return};
 
-/// One line of `history.jsonl`. Times are microseconds since the cluster was ready. [`crate::stored::history`]
-/// completes its serialization.
+/// One line of `history.jsonl`. Times are microseconds since the cluster was ready.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(remote = "Self", tag = "type", rename_all = "snake_case")]
+#[serde(tag = "type", rename_all = "snake_case")]
 pub enum Line {
     /// The first line.
     Run(RunHeader),
@@ -109,7 +109,6 @@ pub enum Line {
     Readiness(Readiness),
     /// Packet counters of link faults in an external system.
     Hits(LinkHits),
-    #[serde(skip)]
     Record(Record),
     /// Messages sent in the network of Maelstrom nodes.
     Messages(MessageCounts),
@@ -123,13 +122,13 @@ pub enum Line {
 }
 
 impl Line {
-    /// Parses one line of a history. The generated code is large, so it is instantiated only here.
+    /// Parses one line of a history of any version. The generated code is large, so it is instantiated only here.
     ///
     /// # Errors
     /// The line is malformed.
     #[inline(never)]
     pub fn read(line: &[u8]) -> serde_json::Result<Line> {
-        paxosctl_judge::interner::parse(line)
+        paxosctl_judge::interner::parse(line).map(upgrade::upgrade)
     }
 }
 
@@ -223,17 +222,25 @@ pub struct Death {
     pub last_lines: Vec<String>,
 }
 
-/// The version of the format that this program writes for the chat.
-pub const VERSION: u32 = 3;
-
-/// The format version for external systems, whose histories hold operations.
-pub const OPERATIONS_VERSION: u32 = 4;
-
-/// [`OPERATIONS_VERSION`] with the operations `delete` and `remove`. Only a run that has them gets this version.
-pub(crate) const DELETIONS_VERSION: u32 = 5;
+/// The version of the format that this program writes.
+pub const VERSION: u32 = 6;
 
 /// The oldest readable version, in which every log holds all its values.
-pub(crate) const OLDEST_VERSION: u32 = 2;
+const OLDEST_VERSION: u32 = 2;
+
+impl RunHeader {
+    /// # Errors
+    /// This program cannot read the history's version.
+    pub(crate) fn check_version(&self) -> Result<(), String> {
+        if (OLDEST_VERSION..=VERSION).contains(&self.version) {
+            return Ok(());
+        }
+        Err(format!(
+            "the history has format version {}, but this paxosctl reads versions {OLDEST_VERSION} to {VERSION}",
+            self.version
+        ))
+    }
+}
 
 /// The `fault` of the actions that heal everything at the end.
 pub const HEAL: &str = "heal";

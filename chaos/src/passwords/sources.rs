@@ -8,7 +8,6 @@ use serde::Serialize;
 use serde_json::{Map, Value as Json};
 
 use super::escapes;
-use crate::stored::description::is_setting;
 use crate::system::{Description, EMPTY, MountSource, SecretReference, UNMASKED, unescape_braces};
 
 /// The directory in which Compose mounts secrets by default.
@@ -118,9 +117,6 @@ impl Sources {
             match (key.as_str(), value.as_str()) {
                 // `used` repeats other settings in YAML, the keys of `waits_for` are nodes, and `key` is the path of a TLS key.
                 ("about" | "used" | "waits_for", _) | ("key", Some(_)) => {}
-                (_, Some(json)) if is_setting(key) => {
-                    self.visit(&serde_json::from_slice(json.as_bytes()).unwrap_or_default());
-                }
                 (_, Some(text)) if is_secret_variable(key, text) => {
                     self.add(text);
                     self.visit(value);

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use paxosctl_faults::host::HostFault;
-use paxosctl_faults::internal::ServerFault;
 
 use super::{Activity, DiskKind, Plan};
 use crate::fault::{DiskDamage, FaultEffect};
@@ -52,12 +51,8 @@ impl Plan {
     }
 
     pub fn has_clock_faults(&self) -> bool {
-        let is_clock_fault = |effect| {
-            matches!(
-                effect,
-                FaultEffect::Machine(ServerFault::Host(HostFault::Clock { .. }))
-            )
-        };
+        let is_clock_fault =
+            |effect| matches!(effect, FaultEffect::Machine(HostFault::Clock { .. }));
         self.effects().any(is_clock_fault)
     }
 
@@ -95,7 +90,7 @@ impl Plan {
                 .cluster
                 .disk
                 .or(self.needs_disks().then_some(DiskKind::Breakable));
-            self.topology.is_dynamic = self.has_dynamic_addresses();
+            self.cluster.is_dynamic = self.has_dynamic_addresses();
             self.prepare_for = self.prepared_actions();
         }
         self

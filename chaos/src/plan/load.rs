@@ -11,7 +11,6 @@ use crate::workload::{KafkaOptions, OpMix};
 
 /// A stream of operations from many sessions in one process.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(remote = "Self")] // See `stored::load`.
 pub struct Load {
     pub clients: u32,
     /// Operations per second over all sessions. `None` without a burst is a closed loop: each session starts its next
@@ -26,7 +25,7 @@ pub struct Load {
     /// The workload for an external system, which ignores `mix`.
     #[serde(default)]
     pub work: Option<OpMix>,
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "KafkaOptions::is_default")]
     pub kafka: KafkaOptions,
     #[serde(default, skip_serializing_if = "WatchOptions::is_default")]
     pub watch: WatchOptions,

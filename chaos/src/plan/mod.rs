@@ -40,6 +40,7 @@ mod project;
 mod raw;
 mod regression;
 mod role_selectors;
+mod saved;
 mod script;
 mod selectors;
 mod shell;
@@ -76,9 +77,9 @@ pub(crate) use overrides::overrides;
 pub use path_suggestions::nearest;
 pub use project::{Project, is_repository, lint as checkout_lint};
 pub use regression::Regression;
+pub use saved::{SavedPlanError, upgrade_system};
 pub use shell::{join_words, shell_path, shell_quote};
 pub use time_scale::{MAX_SCALE, MIN_SCALE};
-pub use topology::Topology;
 pub use trigger::{
     Activity, Arming, FileActivity, Match, Trigger, TriggerEvent, Watch, WatchedServer,
 };
@@ -115,53 +116,6 @@ pub const EXAMPLE_EXTERNAL: &str = include_str!("example_described.yaml");
 /// All errors in the plan, at once.
 pub fn load(path: &Path) -> Result<Plan, PlanErrors> {
     parse(path, &read_text(path, "the plan")?)
-}
-
-/// Passes on a plan that the released Rust types can hold.
-///
-/// # Errors
-/// The plan uses a feature that is newer than those types.
-pub fn require_released_features(plan: Plan) -> Result<Plan, PlanErrors> {
-    let reason = match plan.stalls {
-        Some(_) => "`stalls` has no Rust API".to_owned(),
-        None if !plan.prepare_for.is_empty() => "`prepare_for` has no Rust API".to_owned(),
-        None if !plan.events.is_empty() => {
-            "`events`, `require` and `forbid` have no Rust API".to_owned()
-        }
-        None if plan.has_failpoints() => "failpoints have no Rust API".to_owned(),
-        None if has_deletions(&plan) => "`delete` and `remove` have no Rust API".to_owned(),
-        None if plan.effects().any(|effect| !effect.is_released()) => {
-            "one of its fault kinds has no Rust API".to_owned()
-        }
-        None if !plan.topology.is_fixed() => {
-            "`addresses` and `members` have no Rust API".to_owned()
-        }
-        None if plan.probe.is_some() => "`probe` has no Rust API".to_owned(),
-        None if plan.expect.error_rate.is_some() => "`error_rate` has no Rust API".to_owned(),
-        None if !plan.expect.growth.is_empty() => "`growth` has no Rust API".to_owned(),
-        None if !plan.release.is_current() => "`release` has no Rust API".to_owned(),
-        None if plan.workload.is_released() => return Ok(plan),
-        None => format!("the {} workload has no Rust API", plan.workload.as_str()),
-    };
-    Err(PlanErrors::unreadable(
-        &plan.path,
-        "the plan",
-        &reason,
-        "use `paxosctl run`",
-    ))
-}
-
-/// Whether the traffic deletes keys or removes elements.
-pub(crate) fn has_deletions(plan: &Plan) -> bool {
-    plan.traffic.iter().any(|traffic| match &traffic.what {
-        TrafficAction::Do { operation, .. } => operation.function.is_deletion(),
-        TrafficAction::Load { load, .. } => load
-            .work
-            .iter()
-            .flat_map(|it| &it.mix)
-            .any(|(kind, _)| kind.is_deletion()),
-        _ => false,
-    })
 }
 
 /// Reads a text file in any supported encoding. `subject` names its role in errors: `the plan`.
@@ -287,7 +241,6 @@ pub fn parse_fault_in(
 
 /// A validated plan.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(remote = "Self")] // See `stored::plan`.
 pub struct Plan {
     /// The plan's source file.
     pub path: PathBuf,
@@ -295,7 +248,7 @@ pub struct Plan {
     pub source: String,
     pub name: String,
     pub seed: Option<u64>,
-    #[serde(default, deserialize_with = "crate::stored::plan::undecoded_system")]
+    #[serde(default)]
     pub system: System,
     /// The workload that clients run against an external system.
     #[serde(default)]
@@ -304,8 +257,6 @@ pub struct Plan {
     #[serde(default)]
     pub claims: Option<Claim>,
     pub cluster: Cluster,
-    #[serde(default, skip_serializing_if = "Topology::is_fixed")]
-    pub topology: Topology,
     pub traffic: Vec<Traffic>,
     pub faults: Vec<Fault>,
     /// Faults to be generated from the run's seed; `schedule::drawn` merges them with the others.
@@ -363,6 +314,12 @@ pub struct Cluster {
     /// next one, and so on).
     pub balancer_port: Option<u16>,
     pub server_port: Option<u16>,
+    /// Whether the plan says `addresses: dynamic`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_dynamic: bool,
+    /// The number of servers that form the cluster, if the others join later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub members: Option<u16>,
 }
 
 /// The kind of storage under a server's directory.
@@ -508,7 +465,7 @@ pub struct RandomFaults {
     /// 2012).
     pub swarm: bool,
     /// The ports to which link faults are limited; empty for all ports.
-    #[serde(skip)] // See `stored::plan`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<PortRange>,
 }
 

@@ -1,32 +1,14 @@
-//! The keys of `cluster` that the released [`Cluster`](super::Cluster) lacks.
-
-use serde::{Deserialize, Serialize};
+//! The members and addresses of a cluster, where they may change during a run.
 
 use super::{Lint, Plan};
 use crate::fault::new_address::NEW_ADDRESS;
-
-/// The parts of an external system's cluster that may change during a run.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Topology {
-    /// Whether the plan says `addresses: dynamic`.
-    pub is_dynamic: bool,
-    /// The number of servers that form the cluster, if the others join later.
-    pub members: Option<u16>,
-}
-
-impl Topology {
-    pub(super) fn is_fixed(&self) -> bool {
-        *self == Topology::default()
-    }
-}
 
 impl Plan {
     /// The number of servers that are members at the start.
     pub fn initial_members(&self) -> u16 {
         self.cluster
             .servers
-            .min(self.topology.members.unwrap_or(u16::MAX))
+            .min(self.cluster.members.unwrap_or(u16::MAX))
     }
 
     /// The servers of an external system that run only once an operator action adds them.
@@ -36,7 +18,7 @@ impl Plan {
 
     /// Whether nodes find each other by name, through the name server, because the plan requests that or its faults need it.
     pub fn has_dynamic_addresses(&self) -> bool {
-        self.topology.is_dynamic || self.effects().any(|effect| effect.is_address_fault())
+        self.cluster.is_dynamic || self.effects().any(|effect| effect.is_address_fault())
     }
 }
 

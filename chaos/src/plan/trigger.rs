@@ -13,10 +13,6 @@ use crate::units::{format_duration, format_share};
 
 /// An event that a fault waits for, and the period in which it counts.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(
-    try_from = "crate::stored::trigger::StoredTrigger",
-    into = "crate::stored::trigger::StoredTrigger"
-)]
 pub struct Trigger {
     pub event: TriggerEvent,
     /// `None`: the start of the run.
@@ -25,7 +21,8 @@ pub struct Trigger {
     pub until: Option<Duration>,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum TriggerEvent {
     /// This many operations were acknowledged.
     Acked(u64),
@@ -46,7 +43,7 @@ pub enum TriggerEvent {
 
 /// The server whose output or files a trigger watches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "ServerId", into = "ServerId")] // See `stored::trigger`.
+#[serde(rename_all = "snake_case")]
 pub enum WatchedServer {
     Server(ServerId),
     Any,

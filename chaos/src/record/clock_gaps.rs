@@ -1,8 +1,9 @@
 //! The programs that a server's skewed clock did not reach, as the history records them.
 
+use serde::{Deserialize, Serialize};
+
 /// Programs on one server that clock skew did not reach.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockGaps {
     pub server: String,
     /// One sentence for each program and cause.

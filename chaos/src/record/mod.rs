@@ -13,6 +13,8 @@ mod roll_call;
 mod step_delay;
 mod unmatched_answer;
 
+use serde::{Deserialize, Serialize};
+
 pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
 pub(crate) use circumstances::TAKEOVER_TIME;
@@ -33,13 +35,14 @@ pub use step_delay::{PlanStep, StepDelay};
 pub use unmatched_answer::UnmatchedAnswer;
 
 /// A fact with the time at which it was observed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub at_us: u64,
     pub fact: Fact,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Fact {
     Assertion(AssertionRecord),
     UnreadAssertions(UnreadAssertions),
@@ -49,7 +52,7 @@ pub enum Fact {
 }
 
 /// The packets that passed a port fault since the last report, because they used other ports.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OtherPorts {
     /// The id of the fault.
     pub fault: String,

@@ -1,8 +1,9 @@
 //! Data that a server keeps outside its breakable disk, as the history records it.
 
+use serde::{Deserialize, Serialize};
+
 /// Files that a server wrote outside its breakable disk while it served, and what a fault did to them.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutsideData {
     pub server: String,
     pub fate: Fate,
@@ -13,8 +14,8 @@ pub struct OutsideData {
 }
 
 /// Effect of a fault on [`OutsideData`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Fate {
     /// The files outlived a disk fault, and the server read them back.
     Survived,

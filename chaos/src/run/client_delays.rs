@@ -33,6 +33,13 @@ pub(super) struct ScriptProgress {
 }
 
 impl Run<'_> {
+    /// The longest time that a client process has taken to become ready.
+    pub(super) fn client_startup(&mut self) -> Duration {
+        self.backend
+            .clients()
+            .map_or(Duration::ZERO, |clients| clients.client_startup())
+    }
+
     pub(super) fn note_response(&mut self, response: &Return) {
         if response.id >= self.plan.traffic.len() as u64 {
             return;
@@ -110,7 +117,7 @@ impl Run<'_> {
     }
 
     /// The operation's own wait, and that of the operation which it follows.
-    fn total_wait(&self, call: &Call) -> Option<(Range<Duration>, PlanStep)> {
+    fn total_wait(&mut self, call: &Call) -> Option<(Range<Duration>, PlanStep)> {
         let own = self
             .client_wait(call)
             .filter(|(period, _)| !period.is_empty());
@@ -128,8 +135,12 @@ impl Run<'_> {
         ))
     }
 
-    fn client_wait(&self, call: &Call) -> Option<(Range<Duration>, PlanStep)> {
-        if let Some(due) = self.backend.client_awaited_since(call.id) {
+    fn client_wait(&mut self, call: &Call) -> Option<(Range<Duration>, PlanStep)> {
+        if let Some(due) = self
+            .backend
+            .clients()
+            .and_then(|clients| clients.client_awaited_since(call.id))
+        {
             let client = call.client.clone();
             return Some((
                 due..Duration::from_micros(call.at_us),

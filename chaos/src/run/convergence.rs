@@ -83,7 +83,7 @@ impl Convergence {
 
     /// Records a call. Returns whether it is a read that a later round supersedes; a dequeue is not, as it changes the queue.
     pub fn record_call(&mut self, call: &Call) -> bool {
-        if (self.model, call.operation.function.base()) == (Model::Watch, OpKind::Poll) {
+        if (self.model, call.operation.function) == (Model::Watch, OpKind::Poll) {
             return false;
         }
         let is_read = call.operation.only_reads();
@@ -112,7 +112,7 @@ impl Convergence {
             error: ValueId::NOTHING,
             process,
             server: NO_SERVER,
-            function: call.operation.function.base(),
+            function: call.operation.function.recorded_as(),
             outcome: Outcome::Unknown,
         });
         self.open.insert(call.id, index);
@@ -160,11 +160,11 @@ impl Convergence {
             servers,
             running: servers,
         };
-        let mut context = Context::new(&self.history, self.model.base(), false, end);
+        let mut context = Context::new(&self.history, self.model, false, end);
         if self.claim.allows_dirty_reads() {
             context.allow_dirty_reads();
         }
-        let found = workloads::judge(&context, &Workload::Planned(self.model).base());
+        let found = workloads::judge(&context, &Workload::Planned(self.model));
         let is_open =
             |found: &Findings| found.property == "lost" && found.verdict() == Verdict::Undecided;
         let is_decided = !found.iter().any(is_open);

@@ -17,8 +17,8 @@ use crate::fault::{LogRegion, UnsyncedPolicy};
 use crate::history::micros;
 use crate::plan::Plan;
 use crate::under_test::{
-    Action, Backend, BackendError, Effect, Flipped, JobId, JobTable, LogSource, LostData,
-    NodeChange, Observation, Op, ReplicaLog, ServerDisks, ServerQuery,
+    Action, Backend, BackendError, Delivery, Flipped, JobId, JobTable, LeaderStatus, LogSource,
+    LostData, NodeChange, Observation, Op, ProbeBackend, ReplicaLog, ServerDisks, ServerQuery,
 };
 
 /// Time between two chosen messages of a backlog.
@@ -174,7 +174,7 @@ impl FakeBackend {
                 node: name,
                 printed: String::new(),
             },
-            Action::DamageFiles { .. } => nothing("it chats only"),
+            Action::Damage { files: Some(_), .. } => nothing("it chats only"),
             Action::Kill { .. } | Action::Stop { .. } if is_down => nothing("it is down"),
             Action::Stop { .. } if self.paused.contains(node) => nothing("it is paused"),
             Action::Kill { .. } | Action::Stop { .. } => {
@@ -392,7 +392,7 @@ impl Backend for FakeBackend {
         self.now
     }
 
-    fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
+    fn apply(&mut self, action: &Action) -> Result<Vec<NodeChange>, BackendError> {
         self.now += self.apply_latency;
         self.applied += 1;
         if self.failing.contains(&(self.applied - 1)) {
@@ -405,7 +405,6 @@ impl Backend for FakeBackend {
             | Action::Pause { nodes }
             | Action::Resume { nodes }
             | Action::Damage { nodes, .. }
-            | Action::DamageFiles { nodes, .. }
             | Action::Fall { nodes }
             | Action::Upgrade { nodes, .. }
             | Action::Step { nodes, .. } => nodes.clone(),
@@ -414,7 +413,7 @@ impl Backend for FakeBackend {
                     let (server, changes) = (server.clone(), vec![self.change(action, server)]);
                     let changed = Observation::MembersChanged { server, changes };
                     self.schedule(self.now + self.reconfig_latency, changed);
-                    return Ok(Effect::default());
+                    return Ok(Vec::new());
                 }
                 vec![server.clone()]
             }
@@ -448,7 +447,7 @@ impl Backend for FakeBackend {
         } else if self.leader.is_none() {
             self.elect(self.now + Duration::from_millis(300));
         }
-        Ok(Effect::new(changes))
+        Ok(changes)
     }
 
     fn begin_action(&mut self, action: &Action) -> Option<JobId> {
@@ -465,16 +464,12 @@ impl Backend for FakeBackend {
         let (ends_at, action) = self.jobs.jobs[&job].clone();
         let action = action?;
         let is_killed = matches!(&action, Action::Stop { nodes } if self.down.contains(&nodes[0]));
-        (is_killed || self.now >= ends_at).then(|| self.apply(&action).expect("it works").changes)
+        (is_killed || self.now >= ends_at).then(|| self.apply(&action).expect("it works"))
     }
 
-    fn begin_probe(&mut self, _: Option<&ServerQuery>) -> Option<JobId> {
+    fn probes(&mut self) -> Option<&mut dyn ProbeBackend> {
         self.slow_job_time?;
-        Some(self.jobs.insert((self.now + PROBE_TIME, None)))
-    }
-
-    fn poll_probe(&mut self, job: JobId) -> Option<Result<String, String>> {
-        (self.now >= self.jobs.jobs[&job].0).then(|| Ok("s1".to_owned()))
+        Some(self)
     }
 
     fn submit(&mut self, op: Op) {
@@ -525,7 +520,7 @@ impl Backend for FakeBackend {
         }
     }
 
-    fn poll(&mut self, until: Duration) -> Vec<Observation> {
+    fn poll(&mut self, until: Duration, _: Delivery, observed: &mut Vec<Observation>) {
         if let Some(((at, _), _)) = self.scheduled.first_key_value() {
             self.now = self.now.max(until.min(*at));
         } else {
@@ -549,7 +544,7 @@ impl Backend for FakeBackend {
                 _ => {}
             }
         }
-        due.into_values().collect()
+        observed.extend(due.into_values());
     }
 
     fn awaits(&self) -> Option<String> {
@@ -560,5 +555,25 @@ impl Backend for FakeBackend {
         self.fails_at
             .filter(|at| *at <= self.now)
             .map(|_| BackendError("the machine is on fire".to_owned()))
+    }
+}
+
+impl ProbeBackend for FakeBackend {
+    fn begin_probe(&mut self, _: Option<&ServerQuery>) -> JobId {
+        self.jobs.insert((self.now + PROBE_TIME, None))
+    }
+
+    fn poll_probe(&mut self, job: JobId) -> Option<Result<String, String>> {
+        (self.now >= self.jobs.jobs[&job].0).then(|| Ok("s1".to_owned()))
+    }
+
+    fn cancel_probe(&mut self, _: JobId) {}
+
+    fn asks_leader_probe(&self, _: &ServerQuery) -> bool {
+        false
+    }
+
+    fn leader_status(&self) -> LeaderStatus {
+        LeaderStatus::default()
     }
 }

@@ -82,13 +82,17 @@ impl Run<'_> {
             length: MIN_TIME
                 + (settle.from + self.longest_backoff(settle.from))
                     .saturating_sub(self.backend.now())
-                + self.backend.client_startup(),
+                + self.client_startup(),
         };
         let mut is_reported = false;
         loop {
             let now = self.backend.now();
             let is_late = now >= self.deadline(settle).max(self.deadline(least));
-            if !self.backend.poll_watches(&self.watch_targets.acks, is_late) {
+            if !self
+                .backend
+                .clients()
+                .is_some_and(|clients| clients.poll_watches(&self.watch_targets.acks, is_late))
+            {
                 return self.wait(now);
             }
             if now >= least.planned() && !std::mem::replace(&mut is_reported, true) {

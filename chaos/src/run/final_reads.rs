@@ -153,7 +153,7 @@ impl Run<'_> {
                 (_, acked, _) if acked == acked_before => self.first_response_timeout(),
                 _ => ROUND_TIMEOUT * turns,
             };
-            let limit = begun + timeout + self.backend.client_startup() * startups;
+            let limit = begun + timeout + self.client_startup() * startups;
             let now = self.backend.now();
             if now >= limit {
                 return Ok(false);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Run;
 use crate::plan::{Activity, Trigger, WatchedServer};
 use crate::schedule::ResolveError;
-use crate::under_test::DETECTION_LAG;
+use crate::under_test::{DETECTION_LAG, LeaderStatus};
 
 #[derive(Debug)]
 pub(super) enum LeaderDoubt {
@@ -40,9 +40,17 @@ pub(super) enum TriggerStatus {
 }
 
 impl Run<'_> {
+    pub(super) fn leader_status(&mut self) -> LeaderStatus {
+        self.backend
+            .probes()
+            .map(|probes| probes.leader_status())
+            .unwrap_or_default()
+    }
+
     /// A doubt that may have hidden the trigger's event, delayed its match, or attributed it to the wrong server.
     pub(super) fn trigger_doubt(
         &self,
+        leader: &LeaderStatus,
         trigger: &Trigger,
         armed_at: Duration,
         status: TriggerStatus,
@@ -51,8 +59,7 @@ impl Run<'_> {
         let now = self.backend.now();
         // The event may precede the leader's detection.
         let recently = Some(armed_at.max(now.saturating_sub(DETECTION_LAG)));
-        if status == TriggerStatus::Matched && self.backend.leader_disputed_until(None) >= recently
-        {
+        if status == TriggerStatus::Matched && leader.disputed_until >= recently {
             return Some(LeaderDoubt::Disputed);
         }
         // Output and assertions count as a follower's once any other server leads. Other events match at once or never.
@@ -62,13 +69,13 @@ impl Run<'_> {
                 None | Some(Activity::Prints(_) | Activity::Reaches(_))
             );
         let casts_doubt = |server: &String| {
-            let doubted_until = self.backend.leader_doubted_until(server);
+            let doubt = leader.of(server);
             // A presumed leader may have led all along, while the trigger matched nothing.
-            self.backend.presumed_leader_awaited_until(server) > Some(armed_at)
+            doubt.awaited_until > Some(armed_at)
                 || match status {
                     TriggerStatus::Waiting => false,
-                    TriggerStatus::Matched => may_match_late && doubted_until > recently,
-                    TriggerStatus::Expired => doubted_until > Some(now),
+                    TriggerStatus::Matched => may_match_late && doubt.doubted_until > recently,
+                    TriggerStatus::Expired => doubt.doubted_until > Some(now),
                 }
         };
         let mut servers = self.tracker.view().servers.into_iter();

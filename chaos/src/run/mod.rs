@@ -37,7 +37,7 @@ use crate::plan::{Plan, depends_on_order};
 use crate::record::{Circumstances, Digests, StepDelay};
 use crate::result::RunResult;
 use crate::schedule;
-use crate::under_test::{Backend, BackendError, ExecutionMode, Observation, Op};
+use crate::under_test::{Backend, BackendError, Delivery, ExecutionMode, Observation, Op};
 use client_delays::ScriptProgress;
 use convergence::Convergence;
 use crashes::Crashes;
@@ -218,11 +218,7 @@ impl Run<'_> {
             clients.push(crate::plan::probe::client_name(self.plan));
         }
         let header = RunHeader {
-            version: match description {
-                None => history::VERSION,
-                Some(_) if crate::plan::has_deletions(self.plan) => history::DELETIONS_VERSION,
-                Some(_) => history::OPERATIONS_VERSION,
-            },
+            version: history::VERSION,
             system: description.map(|description| description.name.clone()),
             plan: self.plan.name.clone(),
             seed: self.seed,
@@ -297,9 +293,13 @@ impl Run<'_> {
 
     /// Waits until the servers that exited by design stay up. A system that is not ready violates `settled` already.
     fn watch_exits(&mut self, limit: TimeLimit) -> Result<(), RunAbort> {
-        while self.tracker.level().is_some()
-            && (self.backend).watches_exits(limit.length, self.deadline(limit))
-        {
+        while self.tracker.level().is_some() {
+            let deadline = self.deadline(limit);
+            if !(self.backend.clients())
+                .is_some_and(|clients| clients.watches_exits(limit.length, deadline))
+            {
+                break;
+            }
             self.wait(self.backend.now() + TICK)?;
         }
         Ok(())
@@ -443,10 +443,12 @@ impl Run<'_> {
     /// Waits for observations, at most until `until`, and processes them.
     fn observe(&mut self, until: Duration, batch: bool) {
         let mut observed = std::mem::take(&mut self.observed);
-        match batch {
-            true => self.backend.gather_into(until, &mut observed),
-            false => self.backend.poll_into(until, &mut observed),
-        }
+        let delivery = if batch {
+            Delivery::Batched
+        } else {
+            Delivery::Immediate
+        };
+        self.backend.poll(until, delivery, &mut observed);
         if self.is_changing_members() {
             self.track_reconfig(&observed);
         }

@@ -44,7 +44,9 @@ impl Run<'_> {
 
     /// Lets the probe end with its next acknowledgement, now that all faults are healed. The chat cannot converge before that.
     pub(super) fn release_probe(&mut self) -> Result<(), RunAbort> {
-        self.backend.release_probe();
+        if let Some(clients) = self.backend.clients() {
+            clients.release_probe();
+        }
         let Some(name) = self.chat_probe() else {
             return Ok(());
         };
@@ -61,12 +63,13 @@ impl Run<'_> {
 
     /// Waits for the end of an external system's probe, and returns its time.
     pub(super) fn await_probe(&mut self) -> Result<Duration, RunAbort> {
-        loop {
-            if let Some(ended) = self.backend.release_probe() {
+        while let Some(clients) = self.backend.clients() {
+            if let Some(ended) = clients.release_probe() {
                 return Ok(ended);
             }
             self.wait(self.backend.now() + SHORT_TICK)?;
         }
+        Ok(Duration::ZERO)
     }
 
     /// Asks the servers until as many answer as before the run. A system that is not ready violates `settled` already.
@@ -79,7 +82,12 @@ impl Run<'_> {
         }
         loop {
             let now = self.backend.now();
-            if !self.backend.poll_roll_call(now >= self.deadline(settle)) {
+            let is_late = now >= self.deadline(settle);
+            if !self
+                .backend
+                .clients()
+                .is_some_and(|clients| clients.poll_roll_call(is_late))
+            {
                 return Ok(());
             }
             self.wait(now + SHORT_TICK)?;

@@ -160,7 +160,7 @@ impl Run<'_> {
                 Err(reason) => {
                     step.search.reset(self.backend);
                     self.omit(injection, &reason);
-                    self.backend.end_watch(injection.fault);
+                    self.end_watch(injection.fault);
                 }
             }
             self.steps.latest = Some((key.1, self.backend.now()));
@@ -187,7 +187,7 @@ impl Run<'_> {
                 step.target = None;
             } else if is_injection {
                 // The other step may need the server that the trigger holds.
-                self.backend.end_watch(injection.fault);
+                self.end_watch(injection.fault);
                 step.is_released = true;
             }
             return Ok(Some(self.plan_step(other)));
@@ -213,7 +213,12 @@ impl Run<'_> {
         let has_expired = fault.holds_server()
             && (injection.number == 1 || fault.rearms())
             && self.backend.now() >= due + HOLD_LIMIT;
-        if has_expired || self.backend.has_lost_thread(injection.fault) {
+        if has_expired
+            || self
+                .backend
+                .triggers()
+                .is_some_and(|triggers| triggers.has_lost_thread(injection.fault))
+        {
             let reason =
                 "the thread that its trigger held had gone on or ended before the injection";
             let cause = step
@@ -270,7 +275,7 @@ impl Run<'_> {
         step.retry_at = self.backend.now() + RETRY_INTERVAL;
         if fault.failpoint().is_none() {
             // The server that a file trigger holds may be needed, for example to win an election.
-            self.backend.end_watch(injection.fault);
+            self.end_watch(injection.fault);
             step.is_released = true;
         }
         Ok(Some(cause))

@@ -6,7 +6,7 @@ use super::{Run, StateTracker, Task};
 use crate::plan::{Plan, TrafficAction};
 use crate::record::PlanStep;
 use crate::schedule;
-use crate::under_test::{Action, BackendError, Effect, Op, ScheduledOp};
+use crate::under_test::Op;
 
 /// Polling interval of an entry that waits.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(1);
@@ -45,30 +45,6 @@ impl Run<'_> {
             self.script.held_back.entry(index).or_insert(now);
         }
         must_wait
-    }
-
-    /// Applies an action that is no job. A backend that blocks on it may submit the traffic that is due before the next fault.
-    pub(super) fn apply_with_traffic(&mut self, action: &Action) -> Result<Effect, BackendError> {
-        let (plan, seed, tracker) = (self.plan, self.seed, self.tracker.as_ref());
-        let mut due = self.queue.keys().map_while(|&(at, task)| match task {
-            Task::Traffic(index) if self.script.held_back.is_empty() => Some(ScheduledOp {
-                index,
-                at,
-                after: awaited(plan, tracker, index),
-                op: op(plan, seed, index),
-            }),
-            _ => None,
-        });
-        self.backend.begin_meanwhile(&mut due);
-        let effect = match action {
-            Action::Machine { .. } => self.backend.set_server_rules(&self.faults.server_rules()),
-            _ => self.backend.apply(action),
-        };
-        for due in self.backend.end_meanwhile() {
-            self.tracker.submitted(&due.op);
-            self.queue.remove(&(due.at, Task::Traffic(due.index)));
-        }
-        effect
     }
 }
 

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use paxosctl_faults::host::HostFault;
-use paxosctl_faults::internal::ServerFault;
 use rand::RngExt;
 
 use super::assertion_matches::AssertionMatches;
@@ -69,7 +68,7 @@ impl Run<'_> {
                 if first == 1 && !is_in_doubt {
                     self.omit_untriggered(index);
                 }
-                self.backend.end_watch(index);
+                self.end_watch(index);
                 continue;
             }
             if status == TriggerStatus::Waiting {
@@ -91,10 +90,11 @@ impl Run<'_> {
 
     /// Gives up a fault whose trigger depends on a leader that is in doubt. Returns whether it did.
     fn omit_if_in_doubt(&mut self, fault: usize, status: TriggerStatus) -> bool {
+        let leader = self.leader_status();
         let state = &self.triggers.states[&fault];
         let since = state.baseline.as_ref();
-        let Some(doubt) =
-            since.and_then(|it| self.trigger_doubt(&state.trigger, it.armed_at, status))
+        let Some(doubt) = since
+            .and_then(|since| self.trigger_doubt(&leader, &state.trigger, since.armed_at, status))
         else {
             return false;
         };
@@ -104,10 +104,18 @@ impl Run<'_> {
         true
     }
 
+    /// Disarms the trigger of this fault, and releases what it holds.
+    pub(super) fn end_watch(&mut self, index: usize) {
+        if let Some(triggers) = self.backend.triggers() {
+            triggers.end_watch(index);
+        }
+    }
+
     fn record_match(&mut self, index: usize) {
+        let status = self.leader_status();
         let state = &self.triggers.states[&index];
         let leader = state.trigger.watched_role().and(self.tracker.leader());
-        let presumed_leader = leader.filter(|it| self.backend.is_presumed_leader(it));
+        let presumed_leader = leader.filter(|leader| status.of(leader).is_presumed);
         let presumed_leader = presumed_leader.map(str::to_owned);
         (self.triggers.states.entry(index))
             .and_modify(|state| state.presumed_leader = presumed_leader);
@@ -150,7 +158,9 @@ impl Run<'_> {
                 occurrence: firing_occurrence(wanted, rng.random()),
                 delay: fault.at,
             };
-            self.backend.watch(index, &watch);
+            if let Some(triggers) = self.backend.triggers() {
+                triggers.watch(index, &watch);
+            }
         }
     }
 
@@ -163,15 +173,19 @@ impl Run<'_> {
             TriggerEvent::Match(wanted) => {
                 let server = match wanted.activity {
                     Activity::Reaches(_) => since.assertions.first().map(|it| it.server.clone()),
-                    _ => self.backend.watch_fired_on(index),
+                    _ => self
+                        .backend
+                        .triggers()
+                        .and_then(|triggers| triggers.watch_fired_on(index)),
                 };
                 let has_fired = server.is_some();
                 (self.triggers.states.entry(index)).and_modify(|state| state.server = server);
                 has_fired
             }
-            TriggerEvent::Prints { server, text } => {
-                self.backend.has_printed(&server.to_string(), text)
-            }
+            TriggerEvent::Prints { server, text } => self
+                .backend
+                .triggers()
+                .is_some_and(|triggers| triggers.has_printed(&server.to_string(), text)),
             _ => self.is_condition_met(index),
         }
     }
@@ -211,11 +225,10 @@ impl Run<'_> {
         if fault.failpoint().is_none()
             && matches!(
                 fault.spec.effect(),
-                FaultEffect::Step(_)
-                    | FaultEffect::Machine(ServerFault::Host(HostFault::Clock { .. }))
+                FaultEffect::Step(_) | FaultEffect::Machine(HostFault::Clock { .. })
             )
         {
-            self.backend.end_watch(injection.fault);
+            self.end_watch(injection.fault);
         }
     }
 
@@ -230,7 +243,7 @@ impl Run<'_> {
         let fault = &self.plan.faults[injection.fault];
         let is_in_progress = self.has_job(injection) && fault.spec.effect() != FaultEffect::Stop;
         if !(is_injected && (is_in_progress || fault.is_stall())) {
-            self.backend.end_watch(injection.fault);
+            self.end_watch(injection.fault);
         }
         if is_injected {
             self.triggers
@@ -267,13 +280,13 @@ impl Run<'_> {
         );
         cancelled
             .into_iter()
-            .for_each(|fault| self.backend.end_watch(fault));
+            .for_each(|fault| self.end_watch(fault));
     }
 
     /// Disarms all triggers, so that no file operation is held after the faults.
     pub(super) fn end_watches(&mut self) {
-        for index in self.triggers.states.keys() {
-            self.backend.end_watch(*index);
+        for index in Vec::from_iter(self.triggers.states.keys().copied()) {
+            self.end_watch(index);
         }
     }
 
@@ -297,13 +310,17 @@ impl Run<'_> {
                 let seen = self.triggers.leader_changes - since.leader_changes;
                 return counted(*count, "leader change", seen);
             }
-            TriggerEvent::Prints { server, text } => {
-                self.backend.why_not_printed(&server.to_string(), text)
-            }
+            TriggerEvent::Prints { server, text } => self
+                .backend
+                .triggers()
+                .map(|triggers| triggers.why_not_printed(&server.to_string(), text)),
             TriggerEvent::Ready(_) | TriggerEvent::After(_) => self
                 .awaited_process(&self.plan.faults[index])
                 .map(|it| format!("{it} was down, and due to restart")),
-            TriggerEvent::Match(_) => self.backend.why_watch_not_fired(index),
+            TriggerEvent::Match(_) => self
+                .backend
+                .triggers()
+                .and_then(|triggers| triggers.why_watch_not_fired(index)),
         };
         let hint = hint.map_or_else(String::new, |hint| format!(" ({hint})"));
         format!("its trigger never occurred: {when}{hint}")

@@ -129,7 +129,7 @@ fn is_join(plan: &Plan, fault: &Fault) -> bool {
         return false;
     };
     let operator = &description.operator;
-    plan.topology.members.is_some()
+    plan.cluster.members.is_some()
         && operator.membership(&action).is_some()
         && !operator.removes(&action)
 }

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use paxosctl_faults::host::HostFault;
-use paxosctl_faults::internal::{AddressFault, ServerFault};
+use paxosctl_faults::host::{AddressFault, HostFault};
 use paxosctl_judge::OrderBy;
 
 use super::order::{self, Stage, Step};
@@ -201,9 +200,9 @@ fn heal_text(fault: &Fault) -> &'static str {
         | FaultEffect::Damage(_) => "restart",
         FaultEffect::Pause => "resume",
         FaultEffect::Links(_) => "heal the links",
-        FaultEffect::Machine(ServerFault::Host(HostFault::Clock { .. })) => "restore the clock",
-        FaultEffect::Machine(ServerFault::Address(AddressFault::Change)) => "restart",
-        FaultEffect::Machine(ServerFault::Address(_)) => "restore the lookups",
+        FaultEffect::Machine(HostFault::Clock { .. }) => "restore the clock",
+        FaultEffect::Machine(HostFault::Address(AddressFault::Change)) => "restart",
+        FaultEffect::Machine(HostFault::Address(_)) => "restore the lookups",
         FaultEffect::Machine(host_fault) if host_fault.is_fatal() => "heal the disk and restart",
         FaultEffect::Machine(_) => "heal the disk",
         FaultEffect::Modes => "end the mode",

@@ -39,11 +39,6 @@ pub fn restore_check(check: &mut CheckResult) {
     }
 }
 
-/// Completes a violation of the check that its `property` names.
-pub fn restore_violation(violation: &mut Violation) {
-    restore_violation_of(&violation.property.clone(), violation);
-}
-
 fn restore_violation_of(check: &str, violation: &mut Violation) {
     let message = violation.message.as_str();
     if violation.kind == ViolationKind::Property {

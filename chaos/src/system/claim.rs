@@ -80,7 +80,7 @@ impl Claim {
             Claim::Linearizable => !model.has_transactions(),
             Claim::Durable => !model.has_transactions() && model != Model::Mutex,
             Claim::Isolation(_) => model.has_transactions(),
-            Claim::Ordered(_) => SessionOrder::supports(model.base()),
+            Claim::Ordered(_) => SessionOrder::supports(model),
             Claim::AtLeastOnce => matches!(model, Model::Queue | Model::Stream),
             Claim::Fenced => model == Model::Mutex,
         }

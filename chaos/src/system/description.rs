@@ -25,7 +25,6 @@ pub struct Command(pub Vec<String>);
 
 /// A validated system description. A plan holds a full copy, with its own overrides applied.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(remote = "Self")] // See `stored::description`.
 pub struct Description {
     pub name: String,
     /// A one-line summary.
@@ -37,11 +36,10 @@ pub struct Description {
     /// The directory of the description: `{here}`.
     pub here: PathBuf,
     pub needs: Vec<RequiredProgram>,
-    #[serde(deserialize_with = "crate::stored::description::undecoded_spec")]
     pub servers: ServerSpec,
     /// The roles in their order. A system without roles has at most one group, named `servers`, with the `count`,
     /// `shard_size` and `tolerates` of all servers.
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub server_groups: Vec<Role>,
     /// Overrides for single servers, and the launch settings of each [`Role`], by name.
     pub only: BTreeMap<String, Overrides>,
@@ -50,7 +48,7 @@ pub struct Description {
     pub sidecars: BTreeMap<String, Sidecar>,
     pub lists: BTreeMap<String, ListTemplate>,
     /// The scopes of the lists that do not cover all servers, by list name.
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub list_scopes: BTreeMap<String, ListScope>,
     /// Run at the first server that serves clients when all servers are ready, and retried until it exits 0.
     pub once_ready: Option<Command>,
@@ -59,24 +57,24 @@ pub struct Description {
     pub position: Option<Command>,
     /// Operator steps, by the names that plans use.
     pub steps: BTreeMap<String, Command>,
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub operator: Operator,
     /// The client program, which speaks JSON lines on stdin and stdout.
     pub client: Command,
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub client_access: ClientAccess,
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub supports: Support,
     /// The supported workloads; the first is the default.
     pub workloads: Vec<Model>,
     /// The claim for the plan's workload; without a plan, for the first workload.
     pub claims: Claim,
     /// The faults under which the claims are meant to hold.
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub survives: Survives,
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub events: Events,
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub previous: Option<Previous>,
     /// Settings for crash testing.
     #[serde(default)]
@@ -86,6 +84,10 @@ pub struct Description {
     /// Set if the servers speak Maelstrom's protocol. They then run without isolated hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maelstrom: Option<MaelstromConfig>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 /// The assumptions that `paxosctl crash` makes about a system.
@@ -116,7 +118,6 @@ pub struct RequiredProgram {
 
 /// The launch specification of one server.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(remote = "Self")] // See `stored::description`.
 pub struct ServerSpec {
     /// Commands that run once, on an empty directory.
     pub prepare: Vec<Command>,
@@ -143,7 +144,7 @@ pub struct ServerSpec {
     pub stop: Option<StopSignal>,
     #[serde(default, skip_serializing_if = "Container::is_empty")]
     pub container: Container,
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub options: NodeOptions,
 }
 
@@ -223,7 +224,6 @@ impl StopSignal {
 
 /// Overrides of the launch specification for one server.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(remote = "Self")] // See `stored::description`.
 pub struct Overrides {
     pub prepare: Option<Vec<Command>>,
     pub files_once: Option<Vec<FileTemplate>>,
@@ -239,7 +239,7 @@ pub struct Overrides {
     pub stop: Option<StopSignal>,
     #[serde(default, skip_serializing_if = "Container::is_empty")]
     pub container: Container,
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub options: NodeOptions,
 }
 

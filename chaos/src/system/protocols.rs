@@ -1,9 +1,7 @@
 //! The client protocols that paxosctl implements, as `paxosctl speak NAME`.
 
-use paxosctl_judge::workloads::OpKind;
-
 use super::Command;
-use crate::workload::Model;
+use crate::workload::{Model, OpKind};
 
 /// A built-in client protocol, with the options that a description can set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,27 +82,25 @@ impl Command {
     }
 }
 
-impl Model {
-    /// Whether a built-in client implements the operations of this workload.
-    pub fn has_client(self, protocol: &ProtocolSpec) -> bool {
+impl ProtocolSpec {
+    /// Whether the protocol's built-in client implements the operations of this workload.
+    pub fn supports(&self, model: Model) -> bool {
         use Model::*;
-        match protocol.name {
-            _ if self == Stream => false,
-            name if self == Watch => name == "etcd",
-            "etcd" | "redis" => !matches!(self, ListAppend | RwRegister),
-            "nats" => matches!(self, Register | Set | Log | Queue | UniqueIds),
-            "mariadb" => matches!(self, Register | RwRegister | ListAppend | Bank | LongFork),
-            "zookeeper" => !matches!(self, ListAppend | RwRegister | Bank | LongFork),
-            "rabbitmq" => self == Queue,
+        match self.name {
+            _ if model == Stream => false,
+            name if model == Watch => name == "etcd",
+            "etcd" | "redis" => !matches!(model, ListAppend | RwRegister),
+            "nats" => matches!(model, Register | Set | Log | Queue | UniqueIds),
+            "mariadb" => matches!(model, Register | RwRegister | ListAppend | Bank | LongFork),
+            "zookeeper" => !matches!(model, ListAppend | RwRegister | Bank | LongFork),
+            "rabbitmq" => model == Queue,
             // A store behind `paxosctl serve` does not learn which client sends a request, so a lock has no holder.
-            "lines" => self != Mutex,
-            "http" => matches!(self, Register | Set | Log | Queue | Counter),
+            "lines" => model != Mutex,
+            "http" => matches!(model, Register | Set | Log | Queue | Counter),
             _ => true,
         }
     }
-}
 
-impl ProtocolSpec {
     /// Looks up a protocol by name.
     pub fn find(name: &str) -> Option<&'static ProtocolSpec> {
         PROTOCOLS.iter().find(|protocol| protocol.name == name)

@@ -3,9 +3,8 @@
 use paxosctl_faults::host::ClockRate;
 
 /// Describes a clock change: `clock jumped by +30 s`, or `clock ran at 1.5, and came to be +2 s off` if the drift is
-/// known. `rate_permille` is an encoded [`ClockRate`].
-pub fn describe_clock_change(jump_us: i64, rate_permille: u32, gained_us: Option<i64>) -> String {
-    let rate = ClockRate::decode(rate_permille);
+/// known.
+pub fn describe_clock_change(jump_us: i64, rate: ClockRate, gained_us: Option<i64>) -> String {
     if rate == ClockRate::TRUE {
         return format!("clock jumped by {}", clock_offset(jump_us));
     }

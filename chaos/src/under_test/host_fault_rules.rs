@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use paxosctl_faults::host::{HostFaultRule, HostFaults};
-use paxosctl_faults::internal::ServerRule;
 
 use super::Observation;
 
@@ -11,11 +10,9 @@ use super::Observation;
 #[derive(Debug, Clone, Default)]
 pub struct HostFaultTables {
     generation: u64,
-    rules: BTreeMap<String, Vec<ServerRule>>,
-    /// The part of `rules` that a server of the chat can load.
     tables: BTreeMap<String, HostFaults>,
     /// Removed rules that may have crashed the server's current process just before their removal.
-    retired: BTreeMap<String, Vec<ServerRule>>,
+    retired: BTreeMap<String, Vec<HostFaultRule>>,
 }
 
 impl HostFaultTables {
@@ -30,8 +27,8 @@ impl HostFaultTables {
     }
 
     /// All rules in force on the server.
-    pub fn rules(&self, node: &str) -> &[ServerRule] {
-        self.rules.get(node).map_or(&[], Vec::as_slice)
+    pub fn rules(&self, node: &str) -> &[HostFaultRule] {
+        self.table(node).map_or(&[], |table| &table.rules)
     }
 
     /// Returns the observation for a server's exit if the server had reported a hit of a fatal rule.
@@ -64,9 +61,9 @@ impl HostFaultTables {
         self.fatal_rules(node).next().is_some()
     }
 
-    fn fatal_rules(&self, node: &str) -> impl Iterator<Item = &ServerRule> {
-        let in_force = self.rules.get(node);
-        let rules = in_force.into_iter().chain(self.retired.get(node)).flatten();
+    fn fatal_rules(&self, node: &str) -> impl Iterator<Item = &HostFaultRule> {
+        let retired = self.retired.get(node).into_iter().flatten();
+        let rules = self.rules(node).iter().chain(retired);
         rules.filter(|rule| rule.what.is_fatal())
     }
 
@@ -77,21 +74,17 @@ impl HostFaultTables {
 
     /// Removes a one-shot rule that has hit, so that the next process does not load it.
     fn struck(&mut self, node: &str, id: &str) {
-        if let (Some(rules), Some(table)) = (self.rules.get_mut(node), self.tables.get_mut(node)) {
-            rules.retain(|rule| rule.id != id || !rule.what.is_one_shot());
-            table.rules = ServerRule::host_rules(rules);
+        if let Some(table) = self.tables.get_mut(node) {
+            table
+                .rules
+                .retain(|rule| rule.id != id || !rule.what.is_one_shot());
         }
     }
 
     /// Installs `rules` under the next generation, and returns the servers whose tables changed.
     pub fn replace(&mut self, rules: &[HostFaultRule]) -> Vec<String> {
-        self.replace_all(&ServerRule::from_host_rules(rules))
-    }
-
-    /// [`HostFaultTables::replace`] for all kinds of rules.
-    pub fn replace_all(&mut self, rules: &[ServerRule]) -> Vec<String> {
-        let known = self.rules.keys().map(|node| (node.clone(), Vec::new()));
-        let mut changed: BTreeMap<String, Vec<ServerRule>> = known.collect();
+        let known = self.tables.keys().map(|node| (node.clone(), Vec::new()));
+        let mut changed: BTreeMap<String, Vec<HostFaultRule>> = known.collect();
         for rule in rules {
             changed
                 .entry(rule.node.clone())
@@ -104,14 +97,10 @@ impl HostFaultTables {
         for (node, rules) in changed {
             let table = HostFaults {
                 generation: self.generation,
-                rules: ServerRule::host_rules(&rules),
+                rules,
             };
-            self.tables.insert(node.clone(), table);
-            let old = self.rules.insert(node.clone(), rules);
-            self.retired
-                .entry(node)
-                .or_default()
-                .extend(old.unwrap_or_default());
+            let old = self.tables.insert(node.clone(), table).unwrap_or_default();
+            self.retired.entry(node).or_default().extend(old.rules);
         }
         names
     }

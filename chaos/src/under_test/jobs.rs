@@ -115,7 +115,7 @@ fn for_node(action: &Action, node: &str, number: u64) -> Option<Action> {
         | Action::Start { nodes }
         | Action::Upgrade { nodes, .. }
         | Action::Step { nodes, .. } => *nodes = vec![node.to_owned()],
-        Action::Damage { nodes, seed, .. } | Action::DamageFiles { nodes, seed, .. } => {
+        Action::Damage { nodes, seed, .. } => {
             (*nodes, *seed) = (vec![node.to_owned()], seed.wrapping_add(number));
         }
         _ => return None,

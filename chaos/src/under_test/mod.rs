@@ -3,6 +3,8 @@
 //! A [`Backend`] executes actions and returns the observed changes, submits operations to clients, and reports
 //! observations. Only observed changes count as evidence that a fault took effect.
 
+mod clients;
+mod clock;
 mod damage;
 mod exit_status;
 mod expected_exit;
@@ -12,27 +14,25 @@ mod mode;
 mod observation;
 mod operator;
 mod preconditions;
+mod probes;
 mod query;
-
-mod clock;
-
-pub use clock::{clock_offset, describe_clock_change};
+mod triggers;
 
 use std::time::Duration;
 
+use paxosctl_faults::host::ClockRate;
 use paxosctl_faults::host::HostFaultRule;
-use paxosctl_faults::internal::ServerRule;
 use paxosctl_faults::link::Rule;
 use paxosctl_node::ids::Slot;
 use serde::{Deserialize, Serialize};
 
 use crate::fault::DiskDamage;
 use crate::fault::FilePattern;
-use crate::plan::{Load, Watch};
-use crate::record::{Circumstances, ClockGaps, CpuWait};
-use crate::stored::history::StoredEffect;
+use crate::plan::Load;
+use crate::record::{Circumstances, CpuWait};
 use crate::workload::Operation;
-use crate::workload::watch::LastAcks;
+pub use clients::ClientBackend;
+pub use clock::{clock_offset, describe_clock_change};
 pub use damage::{ServerDisks, format_file_list, why_no_roll_back};
 pub use exit_status::{CRASH_MARKERS, Crash, ExitStatus, reports_fault};
 pub use expected_exit::ExpectedExit;
@@ -44,7 +44,9 @@ pub use operator::{CommandId, CommandResult, OperatorBackend};
 pub use paxosctl_faults::host::{Flipped, LostData, MAX_WRITEBACK_DELAY, flip, written_bytes};
 use paxosctl_text::{count, sanitize};
 pub use preconditions::{NodeAction, NodeState};
+pub use probes::{LeaderStatus, ProbeBackend, RestartDoubt};
 pub use query::ServerQuery;
+pub use triggers::TriggerBackend;
 
 /// A new leader is known only when the description's `leader` command next runs. Its output from this long before
 /// counts as the leader's, so that the line which announces its election does.
@@ -77,14 +79,8 @@ pub trait Backend {
     fn now(&self) -> Duration;
 
     /// Executes `action` and returns the observed changes, as soon as they are observed or the backend's own timeout
-    /// expires. A no-op is not an error: the effect reports it, and the run becomes inconclusive.
-    fn apply(&mut self, action: &Action) -> Result<Effect, BackendError>;
-
-    /// Executes [`Action::Machine`], whose released type lists only some kinds of `rules`. A backend that supports the others overrides this.
-    fn set_server_rules(&mut self, rules: &[ServerRule]) -> Result<Effect, BackendError> {
-        let rules = ServerRule::host_rules(rules);
-        self.apply(&Action::Machine { rules })
-    }
+    /// expires. A no-op is not an error: a change reports it, and the run becomes inconclusive.
+    fn apply(&mut self, action: &Action) -> Result<Vec<NodeChange>, BackendError>;
 
     /// Begins an action on one node, and returns at once. Returns `None` if the action takes no time, or the backend can only
     /// block on it: the run loop then calls [`Backend::apply`].
@@ -100,137 +96,25 @@ pub trait Backend {
     /// Forgets an action that has not ended.
     fn cancel_action(&mut self, _job: JobId) {}
 
-    /// Begins the probe for [`Backend::locate`], or without a query for [`Backend::ahead`]. Returns `None` if the run loop is to
-    /// call these instead.
-    fn begin_probe(&mut self, _query: Option<&ServerQuery>) -> Option<JobId> {
-        None
-    }
-
-    /// Advances a probe without waiting. Returns the server, or the reason that it is not known, once the probe has ended.
-    fn poll_probe(&mut self, _job: JobId) -> Option<Result<String, String>> {
-        None
-    }
-
-    /// Kills a probe that has not ended.
-    fn cancel_probe(&mut self, _job: JobId) {}
-
     /// Submits an operation to a client. Its results arrive through [`Backend::poll`].
     fn submit(&mut self, op: Op);
 
-    /// Takes operations that the backend submits on schedule while [`Backend::apply`] blocks. Only implementations
-    /// of the released trait take any.
-    fn begin_meanwhile(&mut self, _due: &mut dyn Iterator<Item = ScheduledOp>) {}
+    /// Waits for an observation, at most until `until`. Moves all new observations to `observed`, an empty buffer that the caller reuses.
+    fn poll(&mut self, until: Duration, delivery: Delivery, observed: &mut Vec<Observation>);
 
-    /// Returns the background operations that were submitted, in order, and discards the rest.
-    fn end_meanwhile(&mut self) -> Vec<ScheduledOp> {
-        Vec::new()
-    }
-
-    /// Waits for an observation, at most until `until`, and returns all observations not yet returned.
-    fn poll(&mut self, until: Duration) -> Vec<Observation>;
-
-    /// Like [`Backend::poll`], but fills `observed`, an empty buffer that the caller reuses.
-    fn poll_into(&mut self, until: Duration, observed: &mut Vec<Observation>) {
-        observed.append(&mut self.poll(until));
-    }
-
-    /// Like [`Backend::poll_into`], for a caller that does nothing before `until`: node events may be batched.
-    fn gather_into(&mut self, until: Duration, observed: &mut Vec<Observation>) {
-        self.poll_into(until, observed);
-    }
-
-    /// The most advanced server by the system's own measure. Queried when a fault with the `ahead()` selector is
-    /// injected.
-    fn ahead(&mut self) -> Option<String> {
+    /// Access to triggers on output, files and failpoints, if the backend has them.
+    fn triggers(&mut self) -> Option<&mut dyn TriggerBackend> {
         None
     }
 
-    /// Asks the system's probes for the server that a selector such as `leader of brokers` means.
-    ///
-    /// # Errors
-    /// The reason that the server is not known.
-    fn locate(&mut self, query: &ServerQuery) -> Result<String, String> {
-        Err(query.unknown())
-    }
-
-    /// Whether the server printed this text since the run began, which some fault of the plan waits for. The server
-    /// is a name, or a role: `leader`, `follower` or `any`.
-    fn has_printed(&mut self, _server: &str, _text: &str) -> bool {
-        false
-    }
-
-    /// The likely reason why [`Backend::has_printed`] never held.
-    fn why_not_printed(&mut self, _server: &str, _text: &str) -> Option<String> {
+    /// Access to a description's probes, if the backend runs them.
+    fn probes(&mut self) -> Option<&mut dyn ProbeBackend> {
         None
     }
 
-    /// Arms a trigger. When it fires at a file operation, the operation is held until [`Backend::end_watch`].
-    fn watch(&mut self, _id: usize, _watch: &Watch) {}
-
-    /// The server on which an armed trigger has fired, if it has.
-    fn watch_fired_on(&mut self, _id: usize) -> Option<String> {
+    /// Access to the clients of a description, if the backend runs them.
+    fn clients(&mut self) -> Option<&mut dyn ClientBackend> {
         None
-    }
-
-    /// The likely reason why an armed trigger never fired.
-    fn why_watch_not_fired(&mut self, _id: usize) -> Option<String> {
-        None
-    }
-
-    /// Disarms a trigger, if it is armed, and releases the file operation that it holds.
-    fn end_watch(&mut self, _id: usize) {}
-
-    /// Whether the thread at a failpoint has gone on or ended, so that the fault would miss it.
-    fn has_lost_thread(&mut self, _id: usize) -> bool {
-        false
-    }
-
-    /// The reason that the leader probe's answer does not count, if it names a server.
-    fn why_no_leader(&self) -> Option<String> {
-        None
-    }
-
-    /// Whether this server has restarted and is only presumed to lead again.
-    fn is_presumed_leader(&self, _server: &str) -> bool {
-        false
-    }
-
-    /// The end of the latest wait for evidence after which this server was presumed to lead, even if it no longer leads.
-    fn presumed_leader_awaited_until(&self, _server: &str) -> Option<Duration> {
-        None
-    }
-
-    /// The end of the latest period without a known leader that began with a rejected vote for this restarted server. While the
-    /// period lasts, the result is a future time.
-    fn leader_doubted_until(&self, _server: &str) -> Option<Duration> {
-        None
-    }
-
-    /// The end of the latest disagreement between two runs of the leader probe. While the disagreement lasts, the result is a
-    /// future time. Returns `None` if another probe answers the `query`.
-    fn leader_disputed_until(&self, _query: Option<&ServerQuery>) -> Option<Duration> {
-        None
-    }
-
-    /// Advances the final polls of the `watch` workload, and returns whether some stream still needs one. `is_late` says
-    /// whether their time limit has passed.
-    fn poll_watches(&mut self, _acks: &LastAcks, _is_late: bool) -> bool {
-        false
-    }
-
-    /// Lets the backend's own probe end with the next write that succeeds. Returns the time at which it ended, once it has.
-    fn release_probe(&mut self) -> Option<Duration> {
-        Some(Duration::ZERO)
-    }
-
-    /// Advances the roll call after the run, and returns whether it goes on. `is_late` says whether its time limit has passed.
-    fn poll_roll_call(&mut self, _is_late: bool) -> bool {
-        false
-    }
-
-    /// Whether the run must go on to see a server stay up after its exits by design. The system had until `deadline` to settle.
-    fn watches_exits(&self, _settle: Duration, _deadline: Duration) -> bool {
-        false
     }
 
     /// Access to background commands and membership changes, if the backend runs a description's commands.
@@ -248,19 +132,9 @@ pub trait Backend {
         Circumstances::default()
     }
 
-    /// The time at which an operation was submitted, if its client was still starting.
-    fn client_awaited_since(&self, _id: u64) -> Option<Duration> {
-        None
-    }
-
     /// Whether a client has been told to leave and still runs, so that it cannot join again yet.
     fn is_leaving(&mut self, _client: &str) -> bool {
         false
-    }
-
-    /// The longest time that a client process has taken to become ready.
-    fn client_startup(&self) -> Duration {
-        Duration::ZERO
     }
 
     /// The condition that the pending membership change waits for, if the backend knows.
@@ -285,6 +159,21 @@ pub trait Backend {
     }
 }
 
+/// The urgency of the events that nodes log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Delivery {
+    Immediate,
+    /// The caller does nothing before its deadline, so the events may wait for it.
+    Batched,
+}
+
+/// [`Backend::poll`], for a caller that keeps no buffer.
+pub fn observe(backend: &mut dyn Backend, until: Duration) -> Vec<Observation> {
+    let mut observed = Vec::new();
+    backend.poll(until, Delivery::Immediate, &mut observed);
+    observed
+}
+
 /// One resolved step of a fault. Nodes are named as in link rules: `s1`, `balancer`, `ann`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -304,17 +193,13 @@ pub enum Action {
     /// Replaces the disk and clock rules of every server. Only servers whose rules change are updated and report it.
     Machine { rules: Vec<HostFaultRule> },
     /// Damages the disks of servers that are down. `seed` determines where.
+    #[serde(alias = "damage_files")]
     Damage {
         nodes: Vec<String>,
         damage: DiskDamage,
-        seed: u64,
-    },
-    /// Damages only the matching files. A separate action, so that a cluster supervised by an older release rejects it
-    /// instead of damaging all files.
-    DamageFiles {
-        nodes: Vec<String>,
-        damage: DiskDamage,
-        files: FilePattern,
+        /// `None` for the whole disk.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        files: Option<FilePattern>,
         seed: u64,
     },
     /// Records that a disk or clock fault crashed these servers, as planned. Nothing is executed.
@@ -333,28 +218,6 @@ pub enum Action {
 }
 
 impl Action {
-    /// Damage to whole disks, or to the matching files on each.
-    pub fn damage(
-        nodes: Vec<String>,
-        damage: DiskDamage,
-        files: Option<FilePattern>,
-        seed: u64,
-    ) -> Action {
-        match files {
-            None => Action::Damage {
-                nodes,
-                damage,
-                seed,
-            },
-            Some(files) => Action::DamageFiles {
-                nodes,
-                damage,
-                files,
-                seed,
-            },
-        }
-    }
-
     /// The nodes that the action applies to; `None` for rule updates, which concern all nodes.
     pub fn nodes(&self) -> Option<&[String]> {
         match self {
@@ -364,7 +227,6 @@ impl Action {
             | Action::Pause { nodes }
             | Action::Resume { nodes }
             | Action::Damage { nodes, .. }
-            | Action::DamageFiles { nodes, .. }
             | Action::Fall { nodes }
             | Action::Upgrade { nodes, .. }
             | Action::Step { nodes, .. } => Some(nodes),
@@ -388,25 +250,6 @@ impl Action {
     /// Whether the action takes nodes and its list is empty.
     pub fn has_no_nodes(&self) -> bool {
         self.nodes().is_some_and(<[String]>::is_empty)
-    }
-}
-
-/// The changes observed after an action.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "StoredEffect", into = "StoredEffect")]
-pub struct Effect {
-    pub changes: Vec<NodeChange>,
-    /// The programs that a change of a clock did not reach.
-    pub clock_gaps: Vec<ClockGaps>,
-}
-
-impl Effect {
-    pub fn new(changes: Vec<NodeChange>) -> Effect {
-        let clock_gaps = Vec::new();
-        Effect {
-            changes,
-            clock_gaps,
-        }
     }
 }
 
@@ -437,9 +280,8 @@ pub enum NodeChange {
         node: String,
         before_us: i64,
         after_us: i64,
-        /// In thousandths of the true speed, or a finer rate from `ClockRate::encode`.
-        #[serde(with = "paxosctl_faults::host::permille")]
-        rate_permille: u32,
+        #[serde(rename = "rate_permille")]
+        rate: ClockRate,
     },
     /// A byte of the server's log was corrupted.
     Flipped {
@@ -477,6 +319,8 @@ pub enum NodeChange {
     Left { node: String, from: Slot },
     /// The step was taken, and exited 0; the last line that it printed.
     Stepped { node: String, printed: String },
+    /// The server's skewed clock did not reach a program, for the cause that this sentence gives.
+    ClockGap { node: String, gap: String },
     /// No change was observed, for this reason.
     Nothing { node: String, reason: String },
 }
@@ -570,17 +414,6 @@ pub enum Op {
     /// Sent after all faults are healed: waits until the system is as ready as at the start, then yields
     /// [`Observation::Settled`]. The chat's nodes report their progress on their own.
     Settle,
-}
-
-/// An operation with its scheduled time.
-#[derive(Debug)]
-pub struct ScheduledOp {
-    /// Index in the plan's traffic.
-    pub index: usize,
-    pub at: Duration,
-    /// Id of an operation whose response must also arrive first.
-    pub after: Option<u64>,
-    pub op: Op,
 }
 
 /// An infrastructure error of the backend, not a finding. From [`Backend::apply`] it concerns only that action, and the

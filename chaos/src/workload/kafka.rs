@@ -13,7 +13,7 @@ const REASSIGN_ONE_IN: u32 = 64;
 const MAX_ASSIGNED: u32 = 16;
 
 /// The options `consumers` and `aborts` of a load.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct KafkaOptions {
     /// Whether consumers join a group, instead of being assigned partitions.
     pub subscribes: bool,
@@ -24,6 +24,10 @@ pub struct KafkaOptions {
 impl KafkaOptions {
     pub(crate) const MILLION: u32 = 1_000_000;
     const DEFAULT_ABORT_PPM: u32 = 100_000;
+
+    pub(crate) fn is_default(&self) -> bool {
+        *self == KafkaOptions::default()
+    }
 
     /// The keys and values that set these options in a plan's load.
     pub(crate) fn plan_entries(self) -> impl Iterator<Item = (&'static str, String)> {

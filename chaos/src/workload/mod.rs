@@ -5,8 +5,6 @@
 
 mod generator;
 mod kafka;
-mod model;
-mod op_kind;
 pub mod watch;
 
 use std::fmt;
@@ -17,10 +15,8 @@ use serde_json::Value as Json;
 pub(crate) use generator::{ELEMENTS_READ_PER_OPERATION, THIN_READS_ABOVE};
 pub use generator::{OpGenerator, SharedKeys};
 pub use kafka::{KafkaGenerator, KafkaOptions};
-pub use model::{Model, Workload};
-pub use op_kind::OpKind;
 pub use paxosctl_judge::interner;
-pub use paxosctl_judge::workloads::{ACCOUNTS, JepsenWorkload, Outcome};
+pub use paxosctl_judge::workloads::{ACCOUNTS, JepsenWorkload, Model, OpKind, Outcome, Workload};
 
 /// An operation that a client is to execute.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -149,22 +145,6 @@ impl Operation {
             (OpKind::Txn, Some(steps)) => steps.iter().all(|step| step[0] == "r"),
             (function, _) => function.is_read_only(),
         }
-    }
-
-    /// The YAML key and value that request this operation in a plan. The value is JSON, which is valid YAML.
-    pub fn to_plan_entry(&self) -> (&'static str, String) {
-        let value = match (&self.key, &self.value) {
-            (Some(key), Some(value)) => {
-                let key = match key {
-                    Json::String(key) => Json::String(key.clone()),
-                    other => Json::String(other.to_string()),
-                };
-                format!("{{{key}: {value}}}")
-            }
-            (Some(one), None) | (None, Some(one)) => one.to_string(),
-            (None, None) => "{}".to_owned(),
-        };
-        (self.function.as_str(), value)
     }
 }
 

@@ -289,7 +289,7 @@ traffic: [{{at: 1s, as: ann, say: hi}}]
 fn events_during(target: &mut SimBackend, span: Duration) -> Vec<(Duration, String, Event)> {
     let (until, mut reported) = (target.now() + span, Vec::new());
     while target.now() < until {
-        for observation in target.poll(until) {
+        for observation in paxosctl_engine::under_test::observe(target, until) {
             if let Observation::Node { node, event } = observation {
                 reported.push((Duration::from_micros(event.at_us), node, event.event));
             }

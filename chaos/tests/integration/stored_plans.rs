@@ -1,17 +1,13 @@
-//! Saved plans keep the form that earlier releases read and write.
+//! A saved plan is read as its source is parsed, in every format.
 
 use std::path::Path;
 
-use paxosctl_engine::fault::NodeSelector;
-use paxosctl_engine::plan::{self, Plan, Trigger};
-use paxosctl_engine::stored::description::{DescriptionSettings, Env, decode_options};
-use paxosctl_engine::stored::plan::{decode_random_ports, stored_system};
-use paxosctl_engine::stored::selector::decode_named;
-use paxosctl_engine::stored::trigger::StoredTrigger;
-use paxosctl_engine::system::{NodeOptions, System};
+use paxosctl_engine::plan::{self, Plan, SavedPlanError, upgrade_system};
+use paxosctl_engine::system::System;
 use serde_json::{Value as Json, json};
 
-const SAVED: &str = include_str!("stored/settings.json");
+/// The plan as 819984cc saved it.
+const FORMAT_1: &str = include_str!("stored/settings.json");
 
 fn parsed() -> Plan {
     let text = include_str!("stored/settings.yaml");
@@ -22,28 +18,45 @@ fn parsed() -> Plan {
     }
 }
 
-fn saved() -> Json {
-    serde_json::from_str(SAVED).expect("JSON")
+fn format_1() -> Json {
+    serde_json::from_str(FORMAT_1).expect("JSON")
+}
+
+fn read(json: &Json) -> Result<Plan, SavedPlanError> {
+    Plan::from_json(json.to_string().as_bytes())
 }
 
 #[test]
-fn a_saved_plan_is_read_as_its_source_is_parsed() {
-    let read: Plan = serde_json::from_str(SAVED).expect("a plan");
-    assert_eq!(read, parsed());
+fn the_first_format_is_upgraded() {
+    assert_eq!(read(&format_1()).expect("a plan"), parsed());
 }
 
 #[test]
-fn a_plan_is_saved_with_the_same_bytes() {
-    let text = serde_json::to_string_pretty(&parsed()).expect("JSON");
-    assert_eq!(text, SAVED.trim_end());
+fn a_plan_is_saved_without_encodings() {
+    let text = parsed().to_json();
+    assert_eq!(Plan::from_json(text.as_bytes()).expect("a plan"), parsed());
+    for encoding in ["\"=", "6553", "\" "] {
+        let is_encoded = |line: &&str| {
+            line.trim_start().starts_with(encoding) || line.contains(&format!(": {encoding}"))
+        };
+        assert_eq!(text.lines().find(is_encoded), None);
+    }
 }
 
 #[test]
-fn the_system_of_a_saved_plan_can_be_read_alone() {
-    let (plan, saved) = (parsed(), saved());
-    assert_eq!(json!(stored_system(&plan)), saved["system"]);
-    let system: System = serde_json::from_value(saved["system"].clone()).expect("a system");
-    assert_eq!(system, plan.system);
+fn a_later_format_is_refused() {
+    let error = read(&json!({"format": 3})).expect_err("no plan");
+    assert!(matches!(error, SavedPlanError::UnknownFormat(3)), "{error}");
+}
+
+#[test]
+fn the_system_of_a_saved_plan_can_be_upgraded_alone() {
+    let mut system = format_1()["system"].take();
+    upgrade_system(&mut system).expect("valid settings");
+    assert_eq!(
+        serde_json::from_value::<System>(system).expect("a system"),
+        parsed().system
+    );
 }
 
 #[test]
@@ -58,31 +71,35 @@ fn a_malformed_setting_is_an_error() {
         ("only/s1", "=service", "first"),
         ("beside/proxy/how", "=port", "-1"),
     ] {
-        let mut saved = saved();
+        let mut saved = format_1();
         let env = saved.pointer_mut(&format!("/system/described/{node}/env"));
         env.expect(node)[key] = value.into();
-        let error = serde_json::from_value::<Plan>(saved).expect_err(key);
-        assert!(error.to_string().starts_with("invalid "), "{error}");
+        assert!(read(&saved).is_err(), "{key}");
     }
 }
 
 #[test]
-fn the_infallible_decoders_ignore_a_malformed_setting() {
-    let entries = ["=roles", "=port", "=random port f1"].map(|key| (key.into(), "{".into()));
-    let env = Env::from(entries);
-    assert_eq!(DescriptionSettings::decode(&env), Default::default());
-    assert_eq!(decode_options(&env), NodeOptions::default());
-    assert_eq!(decode_random_ports(&env, "f1"), []);
-}
-
-#[test]
-fn a_malformed_selector_or_trigger_is_rejected_but_survives_decoding() {
-    let names = vec![" most of data".to_owned()];
-    assert!(serde_json::from_value::<NodeSelector>(json!({"Named": names})).is_err());
-    assert_eq!(decode_named(names.clone()), NodeSelector::Named(names));
-
-    let json = json!({"prints": {"server": 65532, "text": "{"}});
-    assert!(serde_json::from_value::<Trigger>(json.clone()).is_err());
-    let stored: StoredTrigger = serde_json::from_value(json).expect("a stored trigger");
-    assert_eq!(StoredTrigger::from(stored.clone().decode()), stored);
+fn a_malformed_part_is_an_error() {
+    for (pointer, value) in [
+        (
+            "/faults/0/verb/on",
+            json!({"nodes": {"Named": [" most of data"]}}),
+        ),
+        (
+            "/faults/0/when",
+            json!({"prints": {"server": 65532, "text": "{"}}),
+        ),
+        (
+            "/faults/0/when",
+            json!({"prints": {"server": 65532, "text": "7"}}),
+        ),
+        ("/faults/0", json!(7)),
+        ("/system/described", json!([])),
+        ("/system/described/only/s1", json!("text")),
+        ("", json!([])),
+    ] {
+        let mut saved = format_1();
+        *saved.pointer_mut(pointer).expect(pointer) = value;
+        assert!(read(&saved).is_err(), "{pointer}");
+    }
 }

@@ -29,7 +29,8 @@ pub use net::link::{Count, LinkTraffic, OtherPortTraffic};
 pub use net::network::{LinksError, Network};
 pub use nix::{sys::signal::Signal, unistd::Pid};
 pub use paxosctl_faults::host::{
-    FaultHit, FilePattern, HostFault, HostFaultRule, HostFaults, LogRegion, UnsyncedPolicy,
+    AddressFault, ClockRate, FaultHit, FilePattern, HostFault, HostFaultRule, HostFaults, IoFault,
+    LogRegion, UnsyncedPolicy,
 };
 pub use paxosctl_faults::link::{
     Distribution, LinkFault, LinkHits, LinkRules, LinkRulesError, PortRange, PortRangeError, Rule,
@@ -47,7 +48,7 @@ pub use tracer::{ClockCoverage, ClockSet, ClockSetting};
 /// Items that paxosctl's own crates share. **They are no part of the API.**
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::disk::{copy_as_own, release_killed_threads, set_disk_rules};
+    pub use crate::disk::{copy_as_own, release_killed_threads};
     pub use crate::net::dns::{Directory, LookupFault, LookupHits};
     pub use crate::net::network::{address_of, set_directory, take_lookup_hits};
 }

@@ -240,7 +240,7 @@ mod tests {
                 let (name, workload_name) = (protocol.name, workload.as_str());
                 let model = Model::from_str(workload_name, false).expect(workload_name);
                 assert_eq!(
-                    workload.has_client(&protocol),
+                    protocol.supports(workload),
                     has(model),
                     "{name}: {workload_name}"
                 );

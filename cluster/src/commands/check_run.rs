@@ -236,7 +236,7 @@ pub fn while_running(
 pub fn saved_plan(dir: &RunDir) -> Result<Plan, Failure> {
     let path = dir.resolved_plan();
     let text = fs::read_to_string(&path).map_err(|error| Failure::file("read", &path, error))?;
-    serde_json::from_slice(text.as_bytes()).map_err(|error| {
+    Plan::from_json(text.as_bytes()).map_err(|error| {
         Failure::Usage(format!(
             "{} is not a plan that a run saved: {error}",
             path.display()

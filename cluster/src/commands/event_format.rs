@@ -1,6 +1,5 @@
 //! Formats node events as human-readable text.
 
-use paxosctl_faults::host::ClockRate;
 use paxosctl_node::event::Event;
 
 /// Formats a count with its noun: `1 server`, `3 servers`.
@@ -42,14 +41,10 @@ pub fn describe(event: &Event) -> Option<String> {
             1 => format!("disk fault {rule}: {detail}"),
             _ => format!("disk fault {rule}: {hits} times, most recently: {detail}"),
         },
-        Event::ClockSet {
-            after_us,
-            rate_permille,
-            ..
-        } => format!(
+        Event::ClockSet { after_us, rate, .. } => format!(
             "clock set: offset {:+.3} s, rate {}",
             *after_us as f64 / 1e6,
-            ClockRate::decode(*rate_permille)
+            *rate
         ),
         Event::LogSetAside {
             file,

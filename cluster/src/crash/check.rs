@@ -141,7 +141,7 @@ mod tests {
         let text = "version: 1\nsystem: sqlite\ncluster: {servers: 1}\n";
         let plan = parse(Path::new("a.yaml"), text).expect("a sound plan");
         let mut lines = vec![Line::Run(RunHeader {
-            version: paxosctl_engine::history::OPERATIONS_VERSION,
+            version: paxosctl_engine::history::VERSION,
             plan: "a".into(),
             seed: 1,
             servers: vec!["s1".into()],

@@ -10,22 +10,23 @@ use std::path::{Path, PathBuf};
 
 use paxosctl_engine::fault::{FaultKind, SelectorKind};
 use paxosctl_engine::history::micros;
-use paxosctl_engine::plan::Plan;
+use paxosctl_engine::plan::{Plan, upgrade_system};
 use paxosctl_engine::system::System;
 use paxosctl_engine::under_test::NodeChange;
 use paxosctl_engine::workload::Model;
 use paxosctl_faults::ServerId;
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{Clusters, RunningCluster, VERSION, remove};
+use super::cluster::{Clusters, RunningCluster, remove};
 use super::external::SupervisedCluster;
 use crate::clock::{monotonic, unix_ms};
 use crate::exit::Failure;
 use crate::private_fs;
 
 const RECORD_FILE: &str = "faults.jsonl";
-/// Format version of a record for an external system.
-const EXTERNAL_VERSION: u32 = 2;
+/// The version of the format that this release writes. Version 1 is a chat's log, and version 2 has a description in the
+/// first format of `plan.json`.
+const VERSION: u32 = 3;
 
 /// A fault as given on the command line, in the form of an entry of a plan's `faults`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,8 +134,7 @@ impl RecordHeader {
     /// The header for an external system that was started from `plan` and has just become ready.
     pub fn for_external(cluster: &SupervisedCluster, plan: &Plan) -> RecordHeader {
         RecordHeader {
-            // Older versions would mistake the record for a chat's.
-            version: EXTERNAL_VERSION,
+            version: VERSION,
             name: cluster.name.clone(),
             plan: cluster.plan.clone(),
             servers: plan.cluster.servers,
@@ -210,6 +210,20 @@ impl RawFault {
 }
 
 impl FaultRecord {
+    /// Parses one line of a log of any version.
+    ///
+    /// # Errors
+    /// The line is malformed.
+    pub fn from_json(line: &[u8]) -> serde_json::Result<FaultRecord> {
+        let mut record: serde_json::Value = serde_json::from_slice(line)?;
+        if record["version"] == 2
+            && let Some(system) = record.pointer_mut("/subject/system")
+        {
+            upgrade_system(system)?;
+        }
+        serde_json::from_value(record)
+    }
+
     /// The observed changes.
     pub fn changes(&self) -> &[NodeChange] {
         match self {
@@ -292,7 +306,7 @@ impl Clusters {
         for number in 1..=max_lines {
             let mut line = Vec::new();
             file.read_until(b'\n', &mut line).map_err(unreadable)?;
-            match serde_json::from_slice(&line) {
+            match FaultRecord::from_json(&line) {
                 Ok(record) => records.push(record),
                 // The end of the file, or a line that the supervisor is writing.
                 Err(_) if !line.ends_with(b"\n") => break,
@@ -305,9 +319,7 @@ impl Clusters {
             return Err(damaged("is empty"));
         }
         match records.remove(0) {
-            FaultRecord::Cluster(header)
-                if [VERSION, EXTERNAL_VERSION].contains(&header.version) =>
-            {
+            FaultRecord::Cluster(header) if (1..=VERSION).contains(&header.version) => {
                 Ok(Some((header, records)))
             }
             _ => Err(damaged("was written by another version of paxosctl")),

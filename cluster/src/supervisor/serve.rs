@@ -187,14 +187,17 @@ impl SupervisorState {
     fn advance(&mut self) {
         let system = &mut self.supervised.system;
         let now = system.backend().now();
-        for observation in system.backend().poll(now) {
+        for observation in paxosctl_engine::under_test::observe(system.backend(), now) {
             (self.supervised.on_observation)(&observation);
             self.faults.observe(system, &observation);
             system.observe(observation);
         }
         self.faults.advance(system);
         self.probes.retain(|(job, responder)| {
-            let server = system.backend().poll_probe(*job);
+            let server = system
+                .backend()
+                .probes()
+                .and_then(|probes| probes.poll_probe(*job));
             server
                 .map(|server| responder.send(Response::Located(server)))
                 .is_none()
@@ -232,15 +235,15 @@ impl SupervisorState {
                 let deadline = monotonic().saturating_add(timeout);
                 (self.waits).push((ReadinessCheck::default(), deadline, responder));
             }
-            (Request::Locate(query), system) => {
-                match system.backend().begin_probe(query.as_ref()) {
-                    Some(job) => self.probes.push((job, responder)),
-                    None => {
-                        let reason = query.map(|query| query.unknown()).unwrap_or_default();
-                        responder.send(Response::Located(Err(reason)));
-                    }
+            (Request::Locate(query), system) => match system.backend().probes() {
+                Some(probes) => self
+                    .probes
+                    .push((probes.begin_probe(query.as_ref()), responder)),
+                None => {
+                    let reason = query.map(|query| query.unknown()).unwrap_or_default();
+                    responder.send(Response::Located(Err(reason)));
                 }
-            }
+            },
             (Request::Watch { since, client }, SupervisedSystem::External(external)) => {
                 let data = external.dashboard_data(since, client);
                 responder.send(data.map_or_else(refuse, |data| Response::Dashboard(data.into())));

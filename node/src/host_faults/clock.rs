@@ -17,8 +17,7 @@ pub struct Clock {
     jumps_us: i64,
     /// Drift accumulated up to `set_at`, in microseconds.
     drift_us: i64,
-    /// An encoded [`ClockRate`].
-    rate_permille: u32,
+    rate: ClockRate,
 }
 
 impl Default for Clock {
@@ -27,7 +26,7 @@ impl Default for Clock {
             set_at: Duration::ZERO,
             jumps_us: 0,
             drift_us: 0,
-            rate_permille: 1000,
+            rate: ClockRate::TRUE,
         }
     }
 }
@@ -35,26 +34,26 @@ impl Default for Clock {
 impl Clock {
     /// Applies the clock rules among `rules` at the real time `real_now`. Jumps add up; the last rate wins.
     pub fn set(&mut self, real_now: Duration, rules: &[HostFaultRule]) {
-        let (mut jumps_us, mut rate_permille) = (0_i64, 1000);
+        let (mut jumps_us, mut rate) = (0_i64, ClockRate::TRUE);
         for rule in rules {
             if let HostFault::Clock {
                 jump_us,
-                rate_permille: rate,
+                rate: new_rate,
             } = rule.what
             {
                 jumps_us = jumps_us.saturating_add(jump_us);
-                if rate != 1000 {
-                    rate_permille = rate;
+                if new_rate != ClockRate::TRUE {
+                    rate = new_rate;
                 }
             }
         }
-        self.drift_us = match rate_permille {
-            1000 => 0,
+        self.drift_us = match rate {
+            ClockRate::TRUE => 0,
             _ => self.drift_us(real_now),
         };
         self.set_at = real_now;
         self.jumps_us = jumps_us;
-        self.rate_permille = rate_permille;
+        self.rate = rate;
     }
 
     /// The clock's reading at the real time `real_now`.
@@ -75,31 +74,26 @@ impl Clock {
         self.jumps_us.saturating_add(self.drift_us(real_now))
     }
 
-    /// The rate, as [`ClockRate::encode`] returns it.
-    pub fn rate_permille(&self) -> u32 {
-        self.rate_permille
+    pub fn rate(&self) -> ClockRate {
+        self.rate
     }
 
     /// Real time that the clock takes to advance by `wait`, rounded up.
     pub fn real_wait(&self, wait: Duration) -> Duration {
-        if self.rate_permille == 1000 {
+        if self.rate == ClockRate::TRUE {
             return wait;
         }
-        let nanos = (wait.as_nanos() * 1_000_000).div_ceil(self.millionths().into());
+        let nanos = (wait.as_nanos() * 1_000_000).div_ceil(self.rate.millionths().into());
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
     fn drift_us(&self, real_now: Duration) -> i64 {
-        if self.rate_permille == 1000 {
+        if self.rate == ClockRate::TRUE {
             return self.drift_us;
         }
         let since_us = real_now.saturating_sub(self.set_at).as_micros() as i128;
-        let gained = since_us * (i128::from(self.millionths()) - 1_000_000) / 1_000_000;
+        let gained = since_us * (i128::from(self.rate.millionths()) - 1_000_000) / 1_000_000;
         (self.drift_us).saturating_add(gained.clamp(i64::MIN.into(), i64::MAX.into()) as i64)
-    }
-
-    fn millionths(&self) -> u32 {
-        ClockRate::decode(self.rate_permille).millionths()
     }
 }
 
@@ -107,14 +101,15 @@ impl Clock {
 mod tests {
     use super::*;
 
-    fn rule(jump_ms: i64, rate_permille: u32) -> HostFaultRule {
+    fn rule(jump_ms: i64, millionths: u32) -> HostFaultRule {
+        let rate = ClockRate::from_millionths(millionths);
         HostFaultRule {
             id: "f1".into(),
             node: "s1".into(),
             files: None,
             what: HostFault::Clock {
                 jump_us: jump_ms * 1000,
-                rate_permille,
+                rate,
             },
         }
     }
@@ -134,9 +129,12 @@ mod tests {
     #[test]
     fn jumps_both_ways_and_heals() {
         let mut clock = Clock::default();
-        clock.set(ms(1000), &[rule(30_000, 1000)]);
+        clock.set(ms(1000), &[rule(30_000, 1_000_000)]);
         assert_eq!(clock.at(ms(1000)), EPOCH_OFFSET + ms(31_000));
-        clock.set(ms(2000), &[rule(30_000, 1000), rule(-40_000, 1000)]);
+        clock.set(
+            ms(2000),
+            &[rule(30_000, 1_000_000), rule(-40_000, 1_000_000)],
+        );
         assert_eq!(clock.at(ms(2000)), EPOCH_OFFSET + ms(2000) - ms(10_000));
         assert_eq!(clock.offset_us(ms(9000)), -10_000_000);
         clock.set(ms(3000), &[]);
@@ -146,15 +144,15 @@ mod tests {
     #[test]
     fn runs_fast_and_slow() {
         let mut clock = Clock::default();
-        clock.set(ms(1000), &[rule(0, 1500)]);
+        clock.set(ms(1000), &[rule(0, 1_500_000)]);
         assert_eq!(clock.at(ms(1000)), EPOCH_OFFSET + ms(1000));
         assert_eq!(clock.at(ms(3000)), EPOCH_OFFSET + ms(4000));
         assert_eq!(clock.real_wait(ms(300)), ms(200));
         // Adding a rule keeps the drift accumulated by the first.
-        clock.set(ms(3000), &[rule(0, 1500), rule(5000, 1000)]);
+        clock.set(ms(3000), &[rule(0, 1_500_000), rule(5000, 1_000_000)]);
         assert_eq!(clock.at(ms(3000)), EPOCH_OFFSET + ms(9000));
         assert_eq!(clock.at(ms(5000)), EPOCH_OFFSET + ms(12_000));
-        clock.set(ms(5000), &[rule(0, 500)]);
+        clock.set(ms(5000), &[rule(0, 500_000)]);
         assert_eq!(clock.at(ms(5000)), EPOCH_OFFSET + ms(7000));
         assert_eq!(clock.at(ms(7000)), EPOCH_OFFSET + ms(8000));
         assert_eq!(clock.real_wait(ms(100)), ms(200));
@@ -166,7 +164,7 @@ mod tests {
     fn it_drifts_by_parts_per_million() {
         let mut clock = Clock::default();
         let rate = ClockRate::from_millionths(1_000_200);
-        clock.set(ms(0), &[rule(0, rate.encode())]);
+        clock.set(ms(0), &[rule(0, rate.millionths())]);
         assert_eq!(clock.offset_us(ms(10_000)), 2000);
         assert_eq!(clock.real_wait(ms(10_002)), ms(10_000));
     }

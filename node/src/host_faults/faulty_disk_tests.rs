@@ -14,8 +14,8 @@ struct RecordingHooks {
 }
 
 impl DiskHooks for RecordingHooks {
-    fn hold_up(&self, by: Duration) {
-        self.delays.lock().unwrap().push(by);
+    fn hold(&self, hold: paxosctl_faults::Hold) {
+        self.delays.lock().unwrap().push(hold.total());
     }
 
     fn strike(&self, strike: FaultHit) {
@@ -27,7 +27,7 @@ impl DiskHooks for RecordingHooks {
 struct KillingHooks;
 
 impl DiskHooks for KillingHooks {
-    fn hold_up(&self, _: Duration) {}
+    fn hold(&self, _: paxosctl_faults::Hold) {}
 
     fn strike(&self, strike: FaultHit) {
         std::panic::panic_any(strike);

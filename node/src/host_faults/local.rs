@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{ActiveDiskFaults, Clock, HostFaults};
 use crate::event::Event;
+use paxosctl_faults::host::ClockRate;
 
 /// The clock and the disk faults of one server. Time counts from the server's start; real time is the reading of an
 /// unskewed clock.
@@ -36,16 +37,15 @@ impl LocalHost {
         let mut events: Vec<Event> = ended.into_iter().map(Event::from).collect();
         let before_us = self.clock.offset_us(real_now);
         self.clock.set(real_now, &table.rules);
-        let (after_us, rate_permille) =
-            (self.clock.offset_us(real_now), self.clock.rate_permille());
-        let is_skewed = after_us != 0 || rate_permille != 1000;
+        let (after_us, rate) = (self.clock.offset_us(real_now), self.clock.rate());
+        let is_skewed = after_us != 0 || rate != ClockRate::TRUE;
         if is_skewed || self.clock_is_skewed {
             self.clock_is_skewed = is_skewed;
             events.push(Event::ClockSet {
                 generation: table.generation,
                 before_us,
                 after_us,
-                rate_permille,
+                rate,
             });
         }
         events.push(Event::Machine {
@@ -80,7 +80,7 @@ mod tests {
     struct NoopHooks;
 
     impl DiskHooks for NoopHooks {
-        fn hold_up(&self, _: Duration) {}
+        fn hold(&self, _: paxosctl_faults::Hold) {}
 
         fn strike(&self, _: FaultHit) {}
     }
@@ -98,7 +98,7 @@ mod tests {
             files: None,
             what: HostFault::Clock {
                 jump_us: 5_000_000,
-                rate_permille: 1000,
+                rate: ClockRate::TRUE,
             },
         };
         let second = Duration::from_secs(1);
@@ -106,7 +106,7 @@ mod tests {
             generation,
             before_us,
             after_us,
-            rate_permille: 1000,
+            rate: ClockRate::TRUE,
         };
         let loaded = |generation| Event::Machine { generation };
         assert_eq!(host.set(second, &table(1, &[])), [loaded(1)]);

@@ -12,5 +12,5 @@ pub use local::LocalHost;
 pub use monotonic::MonotonicClock;
 pub use paxosctl_faults::host::{
     ActiveDiskFaults, ClockRate, DiskHooks, FURTHEST_JUMP, FaultHit, HostFault, HostFaultRule,
-    HostFaults, HostFaultsError, MAX_SYNC_DELAY, RATES_PERMILLE, permille,
+    HostFaults, HostFaultsError, MAX_SYNC_DELAY,
 };

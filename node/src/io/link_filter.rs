@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use paxosctl_faults::internal::{Hold, LinkHolds};
+use paxosctl_faults::Hold;
+use paxosctl_faults::link::LinkHolds;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 

@@ -8,7 +8,8 @@ use std::thread;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, raise};
-use paxosctl_faults::internal::{Hold, SyncHooks, disk_faults};
+use paxosctl_faults::Hold;
+use paxosctl_faults::host::ActiveDiskFaults;
 use tokio::time::Instant;
 
 use super::reporter::Reporter;
@@ -29,7 +30,7 @@ struct ThisProcess {
     has_recovered: AtomicBool,
 }
 
-impl SyncHooks for ThisProcess {
+impl DiskHooks for ThisProcess {
     fn hold(&self, hold: Hold) {
         // No heal could release a sync of the recovery, because a server that is starting reloads no rules.
         if !self.has_recovered.load(Ordering::Relaxed) {
@@ -39,12 +40,6 @@ impl SyncHooks for ThisProcess {
         while let Some(left) = hold.total().checked_sub(began.elapsed()) {
             thread::sleep(left.min(HEAL_POLL_INTERVAL));
         }
-    }
-}
-
-impl DiskHooks for ThisProcess {
-    fn hold_up(&self, by: Duration) {
-        self.hold(by.into());
     }
 
     fn strike(&self, strike: FaultHit) {
@@ -81,7 +76,7 @@ impl HostFaultInjector {
         let mut machine = HostFaultInjector {
             file: dir.join(MACHINE_FILE),
             reporter,
-            machine: LocalHost::new(Arc::new(disk_faults(seed, hooks.clone()))),
+            machine: LocalHost::new(Arc::new(ActiveDiskFaults::new(seed, hooks.clone()))),
             hooks,
             slows_syncs: false,
             started: Instant::now(),

@@ -13,7 +13,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use nix::sys::socket::{setsockopt, sockopt};
-use paxosctl_faults::internal::LinkHolds;
+use paxosctl_faults::link::LinkHolds;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};

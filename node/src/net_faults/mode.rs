@@ -94,6 +94,7 @@ impl Mode {
             to: to.to_owned(),
             kinds,
             types: Vec::new(),
+            ports: Vec::new(),
             on,
             probability: 1.0,
             what: fault,

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{LinkRules, Links, MessageKind, Rule, Side, Verdict};
-use paxosctl_faults::internal::LinkHolds;
-use paxosctl_faults::link::LinkCount;
+use paxosctl_faults::link::{LinkCount, LinkHolds};
 
 use crate::event::Event;
 
@@ -154,6 +153,7 @@ mod tests {
             to: "s1".into(),
             kinds: vec![MessageKind::Commit],
             types: Vec::new(),
+            ports: Vec::new(),
             on: Side::Receive,
             probability: 1.0,
             what: LinkFault::Drop,

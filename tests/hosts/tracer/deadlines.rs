@@ -205,9 +205,9 @@ fn unwinds_from_a_wait() {
 
 #[apply(fast!)]
 fn a_timerfd_armed_under_skew_fires_when_the_clock_passes_its_deadline() {
-    for (ahead_us, rate_permille) in [(-2 * HOUR_US, 1000), (-2 * HOUR_US, 10)] {
+    for (ahead_us, permille) in [(-2 * HOUR_US, 1000), (-2 * HOUR_US, 10)] {
         let mut clocked = ClockedHost::new();
-        clocked.set(ahead_us, rate_permille);
+        clocked.set(ahead_us, permille);
         let pid = spawn_role(&mut clocked.host, &clocked.dir, "arms_two_timers", "");
         wait_until("the timers are armed", || {
             let output = std::fs::read_to_string(clocked.dir.join("out")).ok()?;

@@ -134,7 +134,7 @@ fn the_chats_traffic_continues_while_a_server_starts() {
         client: "ann".into(),
     });
     let changes = loop {
-        backend.poll(backend.now() + crate::support::TEST_TIMEOUT);
+        stub_cluster::poll_for(&mut backend, crate::support::TEST_TIMEOUT);
         if let Some(changes) = backend.poll_action(job) {
             break changes;
         }

@@ -58,6 +58,12 @@ impl<'a> Context<'a> {
         is_linearizable: bool,
         end: FinalReads,
     ) -> Context<'a> {
+        let mut operations = history.operations.iter();
+        assert!(
+            !operations.any(|operation| operation.function.is_deletion()),
+            "a history holds kinds as `OpKind::recorded_as` returns them"
+        );
+        let model = model.checked_as();
         let mut process_counts = vec![0; history.clients.len()];
         let number = |process: &Process| {
             let process_counts = &mut process_counts[process.client as usize];

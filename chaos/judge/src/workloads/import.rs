@@ -15,9 +15,6 @@ use crate::linearizability::{RawEvent, import_raw};
 /// Length limit for a value quoted in a message.
 const MAX_QUOTED_CHARS: usize = 80;
 
-/// The function that removes an element from a set.
-const REMOVE: &str = "remove";
-
 /// An imported history, with the times of its final phase.
 #[derive(Debug)]
 pub struct Imported {
@@ -73,7 +70,8 @@ pub fn import_with_end(
         .iter()
         .map(|function| function.as_str());
     let mut functions: Vec<&str> = functions.collect();
-    functions.extend((*workload == Workload::Planned(Model::Set)).then_some(REMOVE));
+    functions
+        .extend((*workload == Workload::Planned(Model::Set)).then_some(OpKind::Remove.as_str()));
     let known = (workload.as_str(), functions.as_slice());
     let keys_in_values = keys_in_values.or(workload.keys_in_values());
     let mut recorded = import_raw(input, known, keys_in_values, memory_limit)?;
@@ -96,7 +94,13 @@ pub fn import_with_end(
         last.record(event, op);
         if event.is_return {
             let index = index_of[event.operation];
-            record_response(&mut history, workload.model(), index, event.at_us, op);
+            record_response(
+                &mut history,
+                workload.model().checked_as(),
+                index,
+                event.at_us,
+                op,
+            );
             continue;
         }
         let lines = [op.called_line, op.last_line()];
@@ -146,10 +150,9 @@ fn add_process(history: &mut History, name: String) -> u32 {
 }
 
 fn new_operation(values: &mut Values, process: u32, called_us: u64, op: &PairedOp) -> Operation {
-    let function = match &*op.function {
-        REMOVE => OpKind::Write,
-        name => OpKind::from_name(name).expect("the model has it"),
-    };
+    let function = OpKind::from_name(&op.function)
+        .expect("the model has it")
+        .recorded_as();
     let mut keep = |value: &Value| intern(values, value);
     Operation {
         called_us,

@@ -38,6 +38,9 @@ pub enum Model {
     Bank,
     /// `txn`: either writes one key, which is written only once, or reads several.
     LongFork,
+    /// `send` puts and deletions to a store with a change feed, `poll` watches of that feed, and `read` all keys. This crate
+    /// checks it as a [`Model::Stream`].
+    Watch,
 }
 
 /// The kind of an operation: the `:f` of a Jepsen history.
@@ -76,6 +79,10 @@ pub enum OpKind {
     Acquire,
     /// Releases a lock.
     Release,
+    /// Makes a register absent. See [`OpKind::recorded_as`].
+    Delete,
+    /// Removes an element from a set. See [`OpKind::recorded_as`].
+    Remove,
 }
 
 /// The outcome of an operation (P9).
@@ -139,10 +146,33 @@ impl Model {
         Model::RwRegister,
     ];
 
-    /// The workloads that a description can name, except [`Model::Stream`], which no built-in protocol client has.
+    /// The workloads of external systems whose clients keep no position in a log or a feed.
     pub fn for_external_systems() -> impl Iterator<Item = Model> {
         let more = [Model::Mutex, Model::Bank, Model::LongFork, Model::UniqueIds];
         Model::ALL.into_iter().chain(more)
+    }
+
+    /// Every workload that a description can name.
+    pub fn describable() -> impl Iterator<Item = Model> {
+        Model::for_external_systems().chain([Model::Stream, Model::Watch])
+    }
+
+    /// The further operation that deletes a key or an element. No default mix has it.
+    pub fn deletion(self) -> Option<OpKind> {
+        match self {
+            Model::Register => Some(OpKind::Delete),
+            Model::Set => Some(OpKind::Remove),
+            _ => None,
+        }
+    }
+
+    /// The model by which this crate parses and checks the workload's histories.
+    pub(super) fn checked_as(self) -> Model {
+        if self == Model::Watch {
+            Model::Stream
+        } else {
+            self
+        }
     }
 
     /// Whether the workload tests one fixed property, whatever consistency is claimed.
@@ -171,6 +201,7 @@ impl Model {
             Model::Mutex => "mutex",
             Model::Bank => "bank",
             Model::LongFork => "long-fork",
+            Model::Watch => "watch",
         }
     }
 
@@ -187,6 +218,7 @@ impl Model {
             Model::Mutex => &[OpKind::Acquire, OpKind::Release],
             Model::Bank => &[OpKind::Read, OpKind::Transfer],
             Model::Stream => &[OpKind::Send, OpKind::Poll],
+            Model::Watch => &[OpKind::Send, OpKind::Poll, OpKind::Read],
         }
     }
 
@@ -203,7 +235,7 @@ impl Model {
 
     /// Whether the workload spreads over several keys.
     pub fn has_multiple_keys(self) -> bool {
-        self.has_keys() || self.has_transactions() || self == Model::Stream
+        self.has_keys() || self.has_transactions() || self.checked_as() == Model::Stream
     }
 
     /// The name of a transaction's write micro-operation.
@@ -233,7 +265,7 @@ impl Outcome {
 
 impl OpKind {
     /// All operation kinds.
-    pub const ALL: [OpKind; 15] = [
+    pub const ALL: [OpKind; 17] = [
         OpKind::Read,
         OpKind::Write,
         OpKind::Cas,
@@ -249,6 +281,8 @@ impl OpKind {
         OpKind::Poll,
         OpKind::Acquire,
         OpKind::Release,
+        OpKind::Delete,
+        OpKind::Remove,
     ];
 
     /// The name used in plans and in requests to clients.
@@ -269,6 +303,22 @@ impl OpKind {
             OpKind::Poll => "poll",
             OpKind::Acquire => "acquire",
             OpKind::Release => "release",
+            OpKind::Delete => "delete",
+            OpKind::Remove => "remove",
+        }
+    }
+
+    /// Whether the operation deletes a key or an element.
+    pub fn is_deletion(self) -> bool {
+        matches!(self, OpKind::Delete | OpKind::Remove)
+    }
+
+    /// The kind of the operation in a [`History`](super::History), where a deletion is an [`OpKind::Write`].
+    pub fn recorded_as(self) -> OpKind {
+        if self.is_deletion() {
+            OpKind::Write
+        } else {
+            self
         }
     }
 
@@ -311,7 +361,7 @@ impl Workload {
     /// The operation kinds of this workload.
     pub fn functions(&self) -> &'static [OpKind] {
         match self {
-            Workload::Planned(Model::Stream) => &super::kafka::FUNCTIONS,
+            Workload::Planned(Model::Stream | Model::Watch) => &super::kafka::FUNCTIONS,
             Workload::Planned(model) => model.functions(),
             Workload::Foreign(workload) => workload.functions(),
         }
@@ -336,7 +386,7 @@ impl Workload {
     /// Whether values are `[key value]`; `None` if that must be inferred.
     pub fn keys_in_values(&self) -> Option<bool> {
         let is_long_fork = matches!(self, Workload::Foreign(JepsenWorkload::LongFork { .. }));
-        (is_long_fork || self.model() == Model::Stream).then_some(false)
+        (is_long_fork || self.model().checked_as() == Model::Stream).then_some(false)
     }
 }
 

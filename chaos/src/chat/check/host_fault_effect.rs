@@ -1,7 +1,6 @@
 //! Decides from the servers' events whether a disk or clock fault took effect, and describes its impact.
 
 use paxosctl_faults::host::{ClockRate, HostFault};
-use paxosctl_faults::internal::ServerFault;
 use paxosctl_text::{count, sanitize};
 
 use super::context::ChatContext;
@@ -26,10 +25,11 @@ pub(crate) fn why_ineffective(context: &ChatContext, injection: &Injection) -> O
         match host_fault {
             HostFault::SlowSync { .. } => (generations.hits(injection, record) == 0)
                 .then(|| format!("no sync of {node} was delayed")),
-            HostFault::Clock {
-                jump_us,
-                rate_permille,
-            } => why_clock_unchanged((jump_us, rate_permille), &generations, node, record),
+            HostFault::Clock { jump_us, rate } => {
+                why_clock_unchanged((jump_us, rate), &generations, node, record)
+            }
+            // A plan for the chat has no such fault.
+            HostFault::Io(_) | HostFault::Address(_) => None,
             HostFault::FailSync => why_not_fatal("synced nothing that could have failed"),
             HostFault::Full { .. } => why_not_fatal("did not fill its disk"),
             HostFault::TornAppend => why_not_fatal("wrote nothing that could have been torn")
@@ -108,7 +108,7 @@ fn describe_damage(context: &ChatContext, injection: &Injection, node: &str) -> 
 
 fn planned_host_fault(context: &ChatContext, injection: &Injection) -> Option<HostFault> {
     match context.fault_of(injection)?.spec.effect() {
-        FaultEffect::Machine(ServerFault::Host(host_fault)) => Some(host_fault),
+        FaultEffect::Machine(host_fault) => Some(host_fault),
         _ => None,
     }
 }
@@ -232,7 +232,7 @@ fn why_not_fatal(
 }
 
 fn why_clock_unchanged(
-    (jump_us, rate_permille): (i64, u32),
+    (jump_us, rate): (i64, ClockRate),
     generations: &GenerationRange,
     node: &str,
     record: &HostFaultRecord,
@@ -245,7 +245,7 @@ fn why_clock_unchanged(
         let is_right = jumped.signum() == jump_us.signum();
         return (!is_right).then(|| format!("the clock of {node} jumped by {}", offset(jumped)));
     }
-    if set.rate_permille != rate_permille {
+    if set.rate != rate {
         return Some(format!(
             "the clock of {node} runs at a different rate than planned"
         ));
@@ -260,7 +260,7 @@ fn why_clock_unchanged(
         .windows(2)
         .take_while(|pair| pair[0].generation < generations.to);
     let gains = Vec::from_iter(periods.map(|pair| pair[1].before_us - pair[0].after_us));
-    let is_fast = ClockRate::decode(rate_permille) > ClockRate::TRUE;
+    let is_fast = rate > ClockRate::TRUE;
     let is_right = gains.iter().any(|&gain| gain != 0 && (gain > 0) == is_fast);
     (!is_right).then(|| format!("the clock of {node} gained {}", offset(gains.iter().sum())))
 }
@@ -272,7 +272,7 @@ fn describe_clock(
 ) -> String {
     let next = generations.next_clock(record);
     let gained_us = next.map(|next| next.before_us - set.after_us);
-    describe_clock_change(set.after_us - set.before_us, set.rate_permille, gained_us)
+    describe_clock_change(set.after_us - set.before_us, set.rate, gained_us)
 }
 
 /// A server must detect its damaged disk when it restarts.

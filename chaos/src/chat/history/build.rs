@@ -14,7 +14,7 @@ use self::nodes::NodeRef;
 use super::index::{Ack, ChatHistory, HOLE, Replica, ServerRecord, StrayAck};
 use super::sessions::acknowledge;
 use super::{ByClient, apply};
-use crate::history::{HistoryEnding, Line, OLDEST_VERSION, RunHeader, RunRecord, VERSION};
+use crate::history::{HistoryEnding, Line, RunHeader, RunRecord};
 use crate::under_test::{LogSource, NodeChange};
 
 /// More slots than any history holds; a larger number in a file is corruption.
@@ -117,12 +117,7 @@ impl HistoryBuilder {
         if self.history.is_some() {
             return Err("a second `run` line: two histories in one file".to_string());
         }
-        if !(OLDEST_VERSION..=VERSION).contains(&header.version) {
-            return Err(format!(
-                "the history has format version {}, but this paxosctl reads versions {OLDEST_VERSION} to {VERSION}",
-                header.version
-            ));
-        }
+        header.check_version()?;
         let replicas = header
             .servers
             .iter()

@@ -6,6 +6,7 @@
 use std::ops::{Deref, DerefMut};
 
 use paxosctl_faults::ServerId;
+use paxosctl_faults::host::ClockRate;
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::members::Members;
 use paxosctl_node::value::{Command, Value};
@@ -100,7 +101,7 @@ pub struct ClockSet {
     /// Offset from true time, before and after the change.
     pub before_us: i64,
     pub after_us: i64,
-    pub rate_permille: u32,
+    pub rate: ClockRate,
 }
 
 /// One client session. A chat client has one per process run, and a load has many.

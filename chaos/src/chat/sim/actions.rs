@@ -17,8 +17,8 @@ use super::world::Simulation;
 use crate::fault::{LogRegion, UnsyncedPolicy};
 use crate::history::micros;
 use crate::under_test::{
-    Action, BackendError, Effect, ExpectedExit, Flipped, LostData, NodeAction, NodeChange,
-    STOP_TIMEOUT, ServerDisks, flip, why_no_roll_back, written_bytes,
+    Action, BackendError, ExpectedExit, Flipped, LostData, NodeAction, NodeChange, STOP_TIMEOUT,
+    ServerDisks, flip, why_no_roll_back, written_bytes,
 };
 
 /// Maximum delay until a kill takes effect. The process keeps running meanwhile.
@@ -82,7 +82,7 @@ impl Simulation {
         }
     }
 
-    pub fn execute_action(&mut self, action: &Action) -> Result<Effect, BackendError> {
+    pub fn execute_action(&mut self, action: &Action) -> Result<Vec<NodeChange>, BackendError> {
         let changes = match action {
             Action::Kill { nodes } => self.kill(nodes),
             Action::Stop { nodes } => {
@@ -100,6 +100,7 @@ impl Simulation {
             Action::Damage {
                 nodes,
                 damage,
+                files: None,
                 seed,
             } => self.damage_all(nodes, *damage, *seed),
             // The node's exit is reported by a separate observation.
@@ -107,11 +108,11 @@ impl Simulation {
             Action::Add { server } => self.add_server(server),
             Action::Remove { server } => self.remove_server(server),
             Action::Replace { server } => self.replace_server(server),
-            Action::Upgrade { .. } | Action::Step { .. } | Action::DamageFiles { .. } => {
+            Action::Upgrade { .. } | Action::Step { .. } | Action::Damage { .. } => {
                 return Err(unsupported_action());
             }
         };
-        Ok(Effect::new(changes))
+        Ok(changes)
     }
 
     pub(super) fn kill(&mut self, names: &[String]) -> Vec<NodeChange> {

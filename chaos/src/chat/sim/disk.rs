@@ -3,10 +3,9 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
+use paxosctl_faults::Hold;
 use paxosctl_faults::host::{ActiveDiskFaults, DiskHooks, FaultHit};
-use paxosctl_faults::internal::{Hold, SyncHooks};
 use paxosctl_node::host_faults::FaultyDisk;
 use paxosctl_node::wal::{
     Disk, DiskError, DiskOperation, Log, LogDirectory, MemoryDisk, Record, Unsynced,
@@ -303,16 +302,10 @@ impl DiskFaultLog {
     }
 }
 
-impl SyncHooks for DiskFaultLog {
+impl DiskHooks for DiskFaultLog {
     fn hold(&self, hold: Hold) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.0 = std::mem::take(&mut state.0) + hold;
-    }
-}
-
-impl DiskHooks for DiskFaultLog {
-    fn hold_up(&self, by: Duration) {
-        self.hold(by.into());
     }
 
     fn sync_failed(&self, file: &str) {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_faults::internal::{Hold, LinkHolds};
-use paxosctl_faults::link::Side;
+use paxosctl_faults::Hold;
+use paxosctl_faults::link::{LinkHolds, Side};
 use paxosctl_node::net_faults::NodeLinks;
 
 use super::queue::SimEvent;

@@ -61,7 +61,7 @@ use crate::chat::trace::TraceStep;
 use crate::history::micros;
 use crate::plan::Plan;
 use crate::under_test::{
-    self, Action, Backend, BackendError, Effect, ExpectedExit, JobId, JobTable, NodeChange,
+    self, Action, Backend, BackendError, Delivery, ExpectedExit, JobId, JobTable, NodeChange,
     Observation, Op, ReplicaLog,
 };
 use node::NodeRole;
@@ -246,7 +246,7 @@ impl Backend for SimBackend {
         Duration::from_micros(self.world.run_us())
     }
 
-    fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
+    fn apply(&mut self, action: &Action) -> Result<Vec<NodeChange>, BackendError> {
         self.world.trace_action(action);
         self.world.execute_action(action)
     }
@@ -282,17 +282,10 @@ impl Backend for SimBackend {
         node.is_some_and(|it| it.ending == ExpectedExit::InOrder && !it.is_down())
     }
 
-    fn poll(&mut self, until: Duration) -> Vec<Observation> {
-        let mut observed = Vec::new();
-        self.poll_into(until, &mut observed);
-        observed
-    }
-
-    fn poll_into(&mut self, until: Duration, observed: &mut Vec<Observation>) {
-        self.observe_into(until, observed, |world| world.inbox.is_empty());
-    }
-
-    fn gather_into(&mut self, until: Duration, observed: &mut Vec<Observation>) {
+    fn poll(&mut self, until: Duration, delivery: Delivery, observed: &mut Vec<Observation>) {
+        if delivery == Delivery::Immediate {
+            return self.observe_into(until, observed, |world| world.inbox.is_empty());
+        }
         let mut gathered = 0;
         // Node events carry their own timestamp. Any other observation must be returned when it occurs.
         let is_report = |observation: &Observation| matches!(observation, Observation::Node { .. });

@@ -7,9 +7,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use paxosctl_faults::ServerId;
-use paxosctl_faults::internal::{Hold, LinkHolds};
-use paxosctl_faults::link::{MessageKind, Side, Verdict};
+use paxosctl_faults::link::{LinkHolds, MessageKind, Side, Verdict};
+use paxosctl_faults::{Hold, ServerId};
 use paxosctl_node::net_faults::Redial;
 use paxosctl_node::wire::frame::encode;
 use paxosctl_node::wire::{

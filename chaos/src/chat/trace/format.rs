@@ -165,7 +165,7 @@ pub(crate) fn action(action: &Action) -> String {
         Action::Start { .. } => "start",
         Action::Pause { .. } => "pause",
         Action::Resume { .. } => "resume",
-        Action::Damage { .. } | Action::DamageFiles { .. } => "damage the disk of",
+        Action::Damage { .. } => "damage the disk of",
         Action::Fall { .. } => "fallen:",
         Action::Upgrade { .. } => "upgrade",
         Action::Add { .. } => "add",

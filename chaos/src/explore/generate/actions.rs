@@ -50,10 +50,8 @@ impl Profile {
             return Vec::new();
         };
         let layout = system.layout(schedule.servers.len() as u16);
-        let can_grow = !self.subject.has_released_types
-            && !layout.is_structured
-            && schedule.servers.len() > 1
-            && schedule.spared.is_empty();
+        let can_grow =
+            !layout.is_structured && schedule.servers.len() > 1 && schedule.spared.is_empty();
         let actions = operator.actions.iter().map(|(name, action)| {
             let removes = operator.removes(name);
             let groups = layout.groups.iter().filter(|group| {

@@ -155,7 +155,7 @@ fn assert_within_claim(plan: &Plan, claimed: &BTreeSet<&str>, spared: Option<&[S
             );
         }
     }
-    let Some(spared) = spared.filter(|_| plan.topology.members.is_none()) else {
+    let Some(spared) = spared.filter(|_| plan.cluster.members.is_none()) else {
         return;
     };
     let victims = Vec::from_iter(

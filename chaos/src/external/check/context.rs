@@ -50,7 +50,7 @@ impl<'a> Context<'a> {
         let claim = Claim::for_plan(plan);
         let is_linearizable = claim == Claim::Linearizable;
         let mut workload =
-            workloads::Context::new(&history.asked, plan.workload.base(), is_linearizable, end);
+            workloads::Context::new(&history.asked, plan.workload, is_linearizable, end);
         if claim.allows_dirty_reads() {
             workload.allow_dirty_reads();
         }

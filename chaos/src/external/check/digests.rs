@@ -241,8 +241,8 @@ fn final_reads_disagree(context: &Context) -> bool {
         return false;
     }
     let end = context.history.end(&context.connectivity);
-    let weak = workloads::Context::new(&context.history.asked, model.base(), false, end);
-    let found = workloads::judge(&weak, &Workload::Planned(model).base());
+    let weak = workloads::Context::new(&context.history.asked, model, false, end);
+    let found = workloads::judge(&weak, &Workload::Planned(model));
     found
         .iter()
         .any(|it| it.property == "agreement" && !it.violations.is_empty())

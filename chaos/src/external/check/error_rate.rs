@@ -262,6 +262,8 @@ fn may_be_refused(function: OpKind) -> bool {
         | OpKind::Transfer => true,
         OpKind::Read
         | OpKind::Write
+        | OpKind::Delete
+        | OpKind::Remove
         | OpKind::Add
         | OpKind::Append
         | OpKind::Enqueue

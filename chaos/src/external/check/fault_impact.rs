@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use paxosctl_faults::host::HostFault;
-use paxosctl_faults::internal::{AddressFault, IoFault, ServerFault};
+use paxosctl_faults::host::{AddressFault, HostFault, IoFault};
 use paxosctl_text::{count, sanitize};
 
 use super::context::Context;
@@ -68,7 +67,7 @@ impl FaultImpact for Context<'_> {
         let noun = hit_wording(fault).0;
         let effects = hit_counts.iter().map(|(server, times)| {
             let effect = match fault {
-                ServerFault::Address(AddressFault::Change) => self.new_address(injection, server),
+                HostFault::Address(AddressFault::Change) => self.new_address(injection, server),
                 _ => self.cut_write(injection, server),
             };
             format!(
@@ -125,7 +124,7 @@ impl Context<'_> {
     }
 
     /// The number of times that a disk fault took effect on each server; `None` for other faults.
-    fn disk_hits(&self, injection: &Injection) -> Option<(ServerFault, BTreeMap<String, u64>)> {
+    fn disk_hits(&self, injection: &Injection) -> Option<(HostFault, BTreeMap<String, u64>)> {
         let host_fault = disk_fault(self.fault_of(injection)?)?;
         let until_us = injection
             .healed_us()
@@ -143,8 +142,8 @@ impl Context<'_> {
 }
 
 /// The noun for one hit of a disk fault, and what to say of a server without a hit.
-fn hit_wording(fault: ServerFault) -> (&'static str, &'static str) {
-    use ServerFault::{Address, Host, Io};
+fn hit_wording(fault: HostFault) -> (&'static str, &'static str) {
+    use HostFault::{Address, Io};
     const NO_LOOKUP: &str = "was not looked up; most programs resolve a name only when they connect, so restart it during the fault";
     match fault {
         Io(IoFault::ReadError) => (
@@ -156,18 +155,18 @@ fn hit_wording(fault: ServerFault) -> (&'static str, &'static str) {
         Address(AddressFault::Change) => ("new address", "kept its address"),
         Address(AddressFault::FailedLookup) => ("failed lookup", NO_LOOKUP),
         Address(AddressFault::StaleLookup) => ("stale lookup", NO_LOOKUP),
-        Host(HostFault::Full { .. }) => ("refused write", "did not fill its disk"),
-        Host(HostFault::TornAppend) => ("torn write", "wrote nothing that could have been torn"),
-        Host(HostFault::FailSync) => ("failed sync", "synced nothing"),
-        Host(_) => ("slow sync", "synced nothing"),
+        HostFault::Full { .. } => ("refused write", "did not fill its disk"),
+        HostFault::TornAppend => ("torn write", "wrote nothing that could have been torn"),
+        HostFault::FailSync => ("failed sync", "synced nothing"),
+        HostFault::SlowSync { .. } | HostFault::Clock { .. } => ("slow sync", "synced nothing"),
     }
 }
 
 /// The effect of a disk fault; `None` for other faults.
-fn disk_fault(fault: &Fault) -> Option<ServerFault> {
+fn disk_fault(fault: &Fault) -> Option<HostFault> {
     match fault.spec.effect() {
         // A clock fault's effect is recorded with its injection.
-        FaultEffect::Machine(ServerFault::Host(HostFault::Clock { .. })) => None,
+        FaultEffect::Machine(HostFault::Clock { .. }) => None,
         FaultEffect::Machine(host_fault) => Some(host_fault),
         _ => None,
     }
@@ -181,10 +180,7 @@ pub(super) fn disk_failure_spans<'a>(
     lifetimes: &ProcessStates,
 ) -> Vec<(&'a str, Range<u64>)> {
     // No process survives a torn write.
-    let others = [
-        ServerFault::Host(HostFault::TornAppend),
-        ServerFault::Io(IoFault::ReadError),
-    ];
+    let others = [HostFault::TornAppend, HostFault::Io(IoFault::ReadError)];
     let fails = |fault: &&Fault| {
         disk_fault(fault).is_some_and(|fault| {
             fault.is_disk_fault() && fault.is_fatal() && !others.contains(&fault)

@@ -81,7 +81,7 @@ fn is_one_collection(context: &Context) -> bool {
         .for_each(|it| it.key = ValueId::NOTHING);
     let shared = workloads::Context::new(
         &merged,
-        model.base(),
+        model,
         context.workload.is_linearizable(),
         context.workload.end,
     );
@@ -89,7 +89,7 @@ fn is_one_collection(context: &Context) -> bool {
         (Claim::allows_lag(context.plan) && CheckSpec::named(name).timing == Timing::Lag)
             || (context.claim == Claim::AtLeastOnce && name == "doubled")
     };
-    let found = workloads::judge(&shared, &Workload::Planned(model).base());
+    let found = workloads::judge(&shared, &Workload::Planned(model));
     if found
         .iter()
         .any(|it| !it.violations.is_empty() && !is_allowed(it.property))

@@ -168,6 +168,7 @@ fn cut(run: &mut SyntheticRun) {
         to: "s2".to_owned(),
         kinds: Vec::new(),
         types: Vec::new(),
+        ports: Vec::new(),
         probability: 1.0,
         on: Side::Send,
         what: LinkFault::Drop,

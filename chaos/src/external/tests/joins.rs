@@ -24,7 +24,7 @@ fn growth_with(members: u16, operations: &str) -> SyntheticRun {
         String::from_iter(appends)
     );
     let mut run = synthetic_run(Model::Log, Claim::Linearizable, &script);
-    run.plan.topology.members = Some(members);
+    run.plan.cluster.members = Some(members);
     let additions = run.plan.newcomers().into_iter().map(|server| Removal {
         server,
         is_new: true,
@@ -124,6 +124,7 @@ fn service_without_the_first_server_is_evidence_only_if_nobody_can_reach_it() {
                 to: peer.to_owned(),
                 kinds: Vec::new(),
                 types: Vec::new(),
+                ports: Vec::new(),
                 probability: 1.0,
                 on: Side::Send,
                 what: LinkFault::Drop,

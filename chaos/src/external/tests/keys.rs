@@ -93,8 +93,8 @@ fn a_majority_of_other_shards_confirms_no_loss() {
             servers: 6,
             running,
         };
-        let context = workloads::Context::new(&history.asked, Model::Set.base(), false, end);
-        workloads::judge(&context, &Workload::Planned(Model::Set).base())[0].verdict()
+        let context = workloads::Context::new(&history.asked, Model::Set, false, end);
+        workloads::judge(&context, &Workload::Planned(Model::Set))[0].verdict()
     };
     assert_eq!((lost(5), lost(6)), (Found::Undecided, Found::Violated));
 }

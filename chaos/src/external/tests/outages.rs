@@ -208,6 +208,7 @@ fn refuse(run: &mut SyntheticRun, during: (u64, u64)) {
         to,
         kinds,
         types,
+        ports: Vec::new(),
         on: Side::Send,
         probability: 1.0,
         what: LinkFault::Refuse,

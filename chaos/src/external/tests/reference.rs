@@ -213,7 +213,7 @@ proptest! {
         let run = build_run(Model::Queue, &random_ops, false);
         let (evidence, result) = (run.parsed_history(), run.check());
         let takes: Vec<_> = (evidence.asked.operations.iter())
-            .filter(|op| op.function == OpKind::Dequeue.base())
+            .filter(|op| op.function == OpKind::Dequeue)
             .collect();
         let empty = takes.iter().filter(|op| {
             op.is_ok() && op.value.is_null() && op.called_us >= run.final_ms * 1_000
@@ -252,7 +252,7 @@ proptest! {
         let (evidence, result) = (run.parsed_history(), run.check());
         let by = |add: &workloads::Operation| add.value.as_int().unwrap_or(0);
         let adds: Vec<_> = (evidence.asked.operations.iter())
-            .filter(|op| op.function == OpKind::Add.base() && op.outcome != Outcome::Fail)
+            .filter(|op| op.function == OpKind::Add && op.outcome != Outcome::Fail)
             .collect();
         let (mut too_much, mut least_missing) = (false, None);
         for read in reads(&evidence) {

@@ -21,7 +21,7 @@ use std::time::Duration;
 use serde_json::Value as Json;
 
 use crate::external::{OpHistory, check, read};
-use crate::history::{HistoryWriter, Line, OPERATIONS_VERSION, Phase, RunHeader};
+use crate::history::{HistoryWriter, Line, Phase, RunHeader, VERSION};
 use crate::plan::{Cluster, Expect, Plan};
 use crate::result::RunResult;
 use crate::system::{Claim, Command, Description, ServerSpec, System};
@@ -179,7 +179,7 @@ impl SyntheticRun {
             _ => (0, 0),
         });
         let header = RunHeader {
-            version: OPERATIONS_VERSION,
+            version: VERSION,
             plan: self.plan.name.clone(),
             seed: 7,
             servers: (1..=self.servers)
@@ -266,6 +266,8 @@ fn plan(model: Model, claim: Claim) -> Plan {
             disk: None,
             balancer_port: None,
             server_port: None,
+            is_dynamic: false,
+            members: None,
         },
         traffic: Vec::new(),
         faults: Vec::new(),
@@ -274,7 +276,6 @@ fn plan(model: Model, claim: Claim) -> Plan {
         prepare_for: Vec::new(),
         regression: None,
         faults_until: None,
-        topology: Default::default(),
         events: Default::default(),
         release: Default::default(),
         fail_fast: false,

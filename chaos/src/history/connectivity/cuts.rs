@@ -26,7 +26,7 @@ pub(super) fn cuts(
         .flat_map(|hits| hits.links.iter().map(|(link, _)| (&*hits.rule, &**link)))
         .collect();
     let drops_on_port = |rule: &Rule, from: &str, to: &str| {
-        !rule.ports().is_empty() && hit_links.contains(&(&*rule.id, &*name::link(from, to)))
+        !rule.ports.is_empty() && hit_links.contains(&(&*rule.id, &*name::link(from, to)))
     };
     let mut names: Vec<&str> = record.header.servers.iter().map(String::as_str).collect();
     names.extend(
@@ -126,7 +126,7 @@ fn cuts_off(rule: &Rule, from: &str, to: &str) -> bool {
         _ => is_server(from) && is_server(to),
     });
     let is_for_all = || needed.into_iter().all(|kind| rule.kinds.contains(kind));
-    rule.types.is_empty() && (rule.kinds.is_empty() || is_for_all())
+    rule.types.is_empty() && rule.ports.is_empty() && (rule.kinds.is_empty() || is_for_all())
 }
 
 fn matches(pattern: &str, name: &str) -> bool {

@@ -142,7 +142,7 @@ impl Lowering {
                 None => env.remove(name),
             };
         }
-        // Keys that begin with `=` hold a node's options, and no variable has such a name.
+        // No process can have a variable with such a name.
         env.retain(|name, _| !name.is_empty() && !name.contains('='));
         env.into_iter()
             .map(|(name, value)| (name, escape_braces(&value)))

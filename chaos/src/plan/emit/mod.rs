@@ -148,7 +148,7 @@ fn cluster(plan: &Plan) -> YamlMap {
     );
     map.put_some(
         "addresses",
-        plan.topology.is_dynamic.then(|| "dynamic".to_owned()),
+        plan.cluster.is_dynamic.then(|| "dynamic".to_owned()),
     );
     if let Some(clocks) = &cluster.clocks {
         let mut clock_map = YamlMap::default();

@@ -8,7 +8,7 @@ use super::{Lowering, MAX_CHAT_SERVERS, MAX_SERVERS};
 use crate::plan::error::{SourceSpan, suggest_or_list};
 use crate::plan::raw::{RawCluster, RawEntry, RawPlan, RawPorts};
 use crate::plan::yaml::Content;
-use crate::plan::{Cluster, DiskKind, Topology};
+use crate::plan::{Cluster, DiskKind};
 use crate::system::{Description, System};
 use crate::units::{signed_duration, signed_micros};
 
@@ -51,15 +51,10 @@ impl Lowering {
         Some(RequestedCluster { raw, servers })
     }
 
-    pub(super) fn topology(&mut self, requested: &RequestedCluster) -> Topology {
-        let is_dynamic = requested.raw.addresses.and_then(|entry| {
-            let help = "write dynamic, so that nodes find each other by name, or remove the key";
-            self.one_of(entry, &[("dynamic", true)], "not a kind of addresses", help)
-        });
-        Topology {
-            is_dynamic: is_dynamic.unwrap_or_default(),
-            members: requested.raw.members.and_then(|entry| self.members(entry)),
-        }
+    fn has_dynamic_addresses(&mut self, entry: RawEntry) -> bool {
+        let help = "write dynamic, so that nodes find each other by name, or remove the key";
+        self.one_of(entry, &[("dynamic", ())], "not a kind of addresses", help)
+            .is_some()
     }
 
     /// The number of initial members.
@@ -173,6 +168,10 @@ impl Lowering {
         requested: Option<RequestedCluster>,
         start: SourceSpan,
     ) -> (Option<Vec<String>>, Option<Cluster>) {
+        let raw = requested.as_ref().map(|requested| &requested.raw);
+        let is_dynamic = (raw.and_then(|raw| raw.addresses))
+            .is_some_and(|entry| self.has_dynamic_addresses(entry));
+        let members = raw.and_then(|raw| self.members(raw.members?));
         self.check_role_sizes();
         let servers = requested
             .as_ref()
@@ -213,6 +212,8 @@ impl Lowering {
             clocks,
             balancer_port,
             server_port,
+            is_dynamic,
+            members,
         });
         (Some(clients), cluster)
     }

@@ -191,7 +191,6 @@ impl Lowering {
         // The description refers to servers by name, and may itself say how many there are.
         let requested = self.requested_cluster(&raw);
         self.choose_system(&raw, base);
-        let topology = requested.as_ref().map(|it| self.topology(it));
         let (clients, cluster) = self.cluster(&raw, requested, start);
         self.check_client(&raw);
         let claims = self.plan_claim(&raw);
@@ -249,7 +248,6 @@ impl Lowering {
             workload: self.workload,
             claims,
             cluster: cluster?,
-            topology: topology?,
             traffic,
             faults,
             random,

@@ -77,7 +77,7 @@ impl Lowering {
             return;
         };
         let is_used = follows_plan && self.is_workload_known && raw.traffic.is_some();
-        if !is_used || self.workload.has_client(protocol) {
+        if !is_used || protocol.supports(self.workload) {
             return;
         }
         let listed = match &system.value.content {
@@ -90,7 +90,7 @@ impl Lowering {
         let node = named
             .or(listed.map(|(_, value)| value))
             .unwrap_or(system.value);
-        let supported = Model::describable().filter(|model| model.has_client(protocol));
+        let supported = Model::describable().filter(|model| protocol.supports(*model));
         let supported: Vec<&str> = supported.map(Model::as_str).collect();
         let workload = self.workload.as_str();
         let message = format!(

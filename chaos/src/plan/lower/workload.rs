@@ -30,7 +30,9 @@ pub(in crate::plan) fn default_mix(
     };
     // The capabilities of a custom client are unknown.
     let builtin = system.filter(|system| ProtocolSpec::from_command(&system.client).is_some());
-    mix.retain(|(kind, _)| builtin.is_none_or(|system| system.client.supports_op(kind.base())));
+    mix.retain(|(kind, _)| {
+        builtin.is_none_or(|system| system.client.supports_op(kind.recorded_as()))
+    });
     mix
 }
 

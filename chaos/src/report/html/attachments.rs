@@ -3,20 +3,14 @@
 use std::fs;
 use std::path::Path;
 
-use serde::Deserialize;
-
 use crate::passwords::Passwords;
-use crate::system::System;
+use crate::plan::Plan;
 
 /// The source text of a plan, with the passwords of the run saved in `dir` masked.
 pub(in crate::report) fn masked_plan(dir: &Path, plan: &Path) -> Option<String> {
-    #[derive(Deserialize)]
-    struct ResolvedPlan {
-        system: System,
-    }
     let resolved = fs::read(dir.join("plan.json")).unwrap_or_default();
     let mut passwords = Passwords::new();
-    if let Ok(ResolvedPlan { system }) = serde_json::from_slice(&resolved)
+    if let Ok(Plan { system, .. }) = Plan::from_json(&resolved)
         && let Some(description) = system.description()
     {
         passwords.add(description, &|_| None);

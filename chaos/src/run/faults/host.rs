@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_faults::internal::ServerRule;
+use paxosctl_faults::host::HostFaultRule;
 
 use super::{ActionOrigin, InjectionId, Run};
 use crate::fault::DiskDamage;
@@ -16,7 +16,7 @@ use crate::under_test::{Action, NodeChange};
 #[derive(Debug, Default)]
 pub(super) struct ActiveHostFaults {
     /// The rules of each active injection.
-    rules: BTreeMap<InjectionId, Vec<ServerRule>>,
+    rules: BTreeMap<InjectionId, Vec<HostFaultRule>>,
     /// The latest injection for each pair of rule id and server.
     injections: BTreeMap<(String, String), InjectionId>,
     /// Time of the latest disk fault hit that each server reported.
@@ -38,7 +38,7 @@ impl ActiveHostFaults {
 
 impl super::ActiveFaults {
     /// The rules of all active faults on servers.
-    pub fn server_rules(&self) -> Vec<ServerRule> {
+    pub fn server_rules(&self) -> Vec<HostFaultRule> {
         self.host_faults.rules.values().flatten().cloned().collect()
     }
 }
@@ -49,7 +49,7 @@ impl Run<'_> {
         &mut self,
         injection: InjectionId,
         cause: &ActionOrigin,
-        rules: Vec<ServerRule>,
+        rules: Vec<HostFaultRule>,
     ) {
         let (host_faults, nodes) = (&mut self.faults.host_faults, affected_nodes(&rules));
         for rule in &rules {
@@ -73,6 +73,7 @@ impl Run<'_> {
         let action = Action::Damage {
             nodes: nodes.clone(),
             damage,
+            files: None,
             seed: 0,
         };
         self.record_noop(cause, nodes, action, (changes, None));
@@ -93,7 +94,7 @@ impl Run<'_> {
     /// Removes all rules. The caller restarts crashed servers together with all other nodes that are down.
     pub(super) fn heal_all_host_faults(&mut self, cause: &ActionOrigin) {
         let rules = std::mem::take(&mut self.faults.host_faults.rules);
-        let rules: Vec<ServerRule> = rules.into_values().flatten().collect();
+        let rules: Vec<HostFaultRule> = rules.into_values().flatten().collect();
         self.apply_host_rules(cause, affected_nodes(&rules));
     }
 
@@ -104,7 +105,7 @@ impl Run<'_> {
             // No disk or clock fault was ever injected.
             return;
         }
-        let rules = ServerRule::host_rules(&self.faults.server_rules());
+        let rules = self.faults.server_rules();
         self.act_on(cause, resolved, Action::Machine { rules });
     }
 
@@ -116,8 +117,9 @@ impl Run<'_> {
             return;
         };
         // A one-shot rule ends with the process.
-        let is_spent =
-            |known: &ServerRule| known.id == rule && known.node == node && known.what.is_one_shot();
+        let is_spent = |known: &HostFaultRule| {
+            known.id == rule && known.node == node && known.what.is_one_shot()
+        };
         let is_active = host_faults.rules.contains_key(&injection);
         for rules in host_faults.rules.values_mut() {
             rules.retain(|known| !is_spent(known));
@@ -149,7 +151,7 @@ impl Run<'_> {
     }
 }
 
-fn affected_nodes(rules: &[ServerRule]) -> Vec<String> {
+fn affected_nodes(rules: &[HostFaultRule]) -> Vec<String> {
     let mut nodes: Vec<String> = Vec::new();
     for rule in rules {
         if !nodes.contains(&rule.node) {

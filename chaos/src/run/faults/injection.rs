@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_faults::internal::ServerRule;
+use paxosctl_faults::host::HostFaultRule;
 use paxosctl_faults::link::Rule;
 
 use super::{intersection, members, rules};
@@ -17,7 +17,7 @@ pub enum Injection {
     /// Rules that join those of the other active link faults.
     LinkRules(Vec<Rule>),
     /// Rules that join those of the other active disk, clock and address faults.
-    ServerRules(Vec<ServerRule>),
+    ServerRules(Vec<HostFaultRule>),
     /// Actions, each of which begins when the previous action has ended.
     Actions(Vec<Action>),
 }
@@ -65,7 +65,12 @@ impl Injection {
             FaultEffect::Damage(damage) => {
                 let mut alive = nodes.clone();
                 alive.retain(|node| up.contains(node) || states.stopping.contains(node));
-                let damage = Action::damage(nodes, damage, spec.files(), seed);
+                let damage = Action::Damage {
+                    nodes,
+                    damage,
+                    files: spec.files(),
+                    seed,
+                };
                 (vec![Action::Kill { nodes: alive }], damage)
             }
             FaultEffect::Members(change) => {
@@ -74,7 +79,7 @@ impl Injection {
                 return Injection::Actions(actions.collect());
             }
             FaultEffect::Machine(what) => {
-                let rules = nodes.into_iter().map(|node| ServerRule {
+                let rules = nodes.into_iter().map(|node| HostFaultRule {
                     id: id.to_owned(),
                     node,
                     files: spec.files(),

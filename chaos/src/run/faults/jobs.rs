@@ -120,7 +120,7 @@ impl Run<'_> {
             if let Some(Task::Inject(injection)) = task
                 && !self.has_job(injection)
             {
-                self.backend.end_watch(injection.fault);
+                self.end_watch(injection.fault);
             }
         }
         self.finish_deferred();

@@ -287,10 +287,10 @@ impl Run<'_> {
     /// Applies an action. Returns the observed changes, or the error.
     fn execute(&mut self, action: &Action) -> (Vec<NodeChange>, Option<String>) {
         let at_us = micros(self.backend.now());
-        match self.apply_with_traffic(action) {
-            Ok(effect) => {
-                self.apply_changes(&effect.changes, at_us);
-                (crate::stored::history::encode_effect(effect), None)
+        match self.backend.apply(action) {
+            Ok(changes) => {
+                self.apply_changes(&changes, at_us);
+                (changes, None)
             }
             Err(error) => (Vec::new(), Some(error.to_string())),
         }
@@ -379,6 +379,7 @@ impl Run<'_> {
             FaultEffect::Damage(damage) => Action::Damage {
                 nodes,
                 damage,
+                files: None,
                 seed: 0,
             },
             FaultEffect::Members(change) => members::action(change, String::new()),

@@ -39,19 +39,17 @@ pub fn rules(fault: &str, spec: &FaultSpec, resolved: &ResolvedTarget) -> Vec<Ru
     let mut rules = Vec::new();
     for (from, to) in links {
         for side in &sides {
-            rules.push(
-                Rule {
-                    id: fault.to_owned(),
-                    from: from.clone(),
-                    to: to.clone(),
-                    kinds: kinds.clone(),
-                    types: types.clone(),
-                    on: *side,
-                    probability,
-                    what: link_fault,
-                }
-                .with_ports(spec.ports()),
-            );
+            rules.push(Rule {
+                id: fault.to_owned(),
+                from: from.clone(),
+                to: to.clone(),
+                kinds: kinds.clone(),
+                types: types.clone(),
+                ports: spec.ports(),
+                on: *side,
+                probability,
+                what: link_fault,
+            });
         }
     }
     rules

@@ -22,7 +22,7 @@ impl Run<'_> {
     }
 
     pub(super) fn end_stall(&mut self, injection: InjectionId, cause: &ActionOrigin, node: String) {
-        self.backend.end_watch(injection.fault);
+        self.end_watch(injection.fault);
         let is_held = self.tracker.down().contains(&node) || self.tracker.paused().contains(&node);
         let (nodes, change) = match is_held {
             true => (

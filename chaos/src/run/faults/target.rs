@@ -35,14 +35,16 @@ impl TargetSearch {
     /// Ends the attempt.
     pub fn reset(&mut self, backend: &mut dyn Backend) {
         self.answers.clear();
-        if let Some((_, job)) = self.probe.take() {
-            backend.cancel_probe(job);
+        if let Some((_, job)) = self.probe.take()
+            && let Some(probes) = backend.probes()
+        {
+            probes.cancel_probe(job);
         }
     }
 
     fn poll(&mut self, backend: &mut dyn Backend) {
         if let Some((query, job)) = &self.probe
-            && let Some(answer) = backend.poll_probe(*job)
+            && let Some(answer) = backend.probes().and_then(|probes| probes.poll_probe(*job))
         {
             self.answers.insert(query.clone(), answer);
             self.probe = None;
@@ -56,12 +58,10 @@ impl TargetSearch {
         query: Option<ServerQuery>,
     ) -> Result<String, String> {
         if !self.is_probing() && !self.answers.contains_key(&query) {
-            let Some(job) = backend.begin_probe(query.as_ref()) else {
-                return match query {
-                    Some(query) => backend.locate(&query),
-                    None => backend.ahead().ok_or_else(String::new),
-                };
+            let Some(probes) = backend.probes() else {
+                return Err(query.map(|query| query.unknown()).unwrap_or_default());
             };
+            let job = probes.begin_probe(query.as_ref());
             self.probe = Some((query.clone(), job));
             self.poll(backend);
         }
@@ -113,13 +113,17 @@ impl Run<'_> {
             return Poll::Pending;
         }
         let needs_leader = fault.spec.needs_tracked_leader();
-        let is_disputed = |query| self.backend.leader_disputed_until(query) >= Some(due);
-        if (needs_leader && is_disputed(None)) || queries.iter().map(Some).any(is_disputed) {
+        let asks_leader_probe = self
+            .backend
+            .probes()
+            .is_some_and(|probes| queries.iter().any(|query| probes.asks_leader_probe(query)));
+        let status = self.leader_status();
+        if (needs_leader || asks_leader_probe) && status.disputed_until >= Some(due) {
             return Poll::Ready(Err(LeaderDoubt::Disputed.explain(WHEN_DUE)));
         }
-        let mut resolved = resolved.map_err(|error| {
-            let doubt = self.backend.why_no_leader().filter(|_| needs_leader);
-            doubt.map_or(error, ResolveError)
+        let mut resolved = resolved.map_err(|error| match &status.rejection {
+            Some(reason) if needs_leader => ResolveError(reason.clone()),
+            _ => error,
         })?;
         if let ResolvedTarget::Nodes(nodes) = &mut resolved
             && !fault.spec.names_node(&|_| true)
@@ -129,10 +133,9 @@ impl Run<'_> {
         if needs_leader {
             leaders.extend(view.leader);
         }
-        leaders.retain(|it| self.backend.is_presumed_leader(it));
+        leaders.retain(|server| status.of(server).is_presumed);
         // The server may have led all along, and then only our doubt has moved the fault.
-        let was_awaited =
-            |server: &&String| self.backend.presumed_leader_awaited_until(server) > Some(due);
+        let was_awaited = |server: &&String| status.of(server).awaited_until > Some(due);
         if let Some(server) = leaders.iter().find(was_awaited) {
             return Poll::Ready(Err(LeaderDoubt::Restarted(server.clone()).explain(WHEN_DUE)));
         }

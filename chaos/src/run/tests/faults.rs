@@ -1,5 +1,6 @@
 //! Tests of faults that overlap, heal in any order, or have nothing to act on.
 
+use paxosctl_faults::host::ClockRate;
 use paxosctl_faults::host::HostFault;
 use paxosctl_faults::link::{Distribution, LinkFault, Side};
 
@@ -345,11 +346,11 @@ fn host_faults_on_one_server_apply_together() {
         .collect();
     let jump = HostFault::Clock {
         jump_us: -30_000_000,
-        rate_permille: 1000,
+        rate: ClockRate::TRUE,
     };
     let fast = HostFault::Clock {
         jump_us: 0,
-        rate_permille: 2000,
+        rate: ClockRate::from_millionths(2_000_000),
     };
     assert_eq!(tables, [vec![jump], vec![jump, fast], vec![jump], vec![]]);
 }

@@ -6,7 +6,8 @@ use super::*;
 use crate::external;
 use crate::history::HistoryWriter;
 use crate::result::Outcome as Judged;
-use crate::under_test::{Effect, Readiness};
+use crate::under_test::{ClientBackend, Delivery, Readiness};
+use crate::workload::watch::LastAcks;
 use crate::workload::{Call, OpKind, Operation, Outcome, Return};
 
 const SERVERS: [&str; 3] = ["s1", "s2", "s3"];
@@ -59,8 +60,8 @@ impl<F: FnMut(u64, &str) -> Value> Backend for ScriptedStore<F> {
         self.now
     }
 
-    fn apply(&mut self, _: &Action) -> Result<Effect, BackendError> {
-        Ok(Effect::new(Vec::new()))
+    fn apply(&mut self, _: &Action) -> Result<Vec<NodeChange>, BackendError> {
+        Ok(Vec::new())
     }
 
     fn submit(&mut self, op: Op) {
@@ -74,7 +75,7 @@ impl<F: FnMut(u64, &str) -> Value> Backend for ScriptedStore<F> {
         }
     }
 
-    fn poll(&mut self, until: Duration) -> Vec<Observation> {
+    fn poll(&mut self, until: Duration, _: Delivery, observed: &mut Vec<Observation>) {
         if self.round_at.take_if(|at| *at <= self.now).is_some() {
             self.rounds += 1;
             for server in SERVERS {
@@ -92,7 +93,33 @@ impl<F: FnMut(u64, &str) -> Value> Backend for ScriptedStore<F> {
         if self.inbox.is_empty() {
             self.now = self.now.max(until);
         }
-        std::mem::take(&mut self.inbox)
+        std::mem::swap(observed, &mut self.inbox);
+    }
+
+    fn clients(&mut self) -> Option<&mut dyn ClientBackend> {
+        Some(self)
+    }
+}
+
+impl<F> ClientBackend for ScriptedStore<F> {
+    fn client_awaited_since(&self, _: u64) -> Option<Duration> {
+        None
+    }
+
+    fn poll_watches(&mut self, _: &LastAcks, _: bool) -> bool {
+        false
+    }
+
+    fn release_probe(&mut self) -> Option<Duration> {
+        Some(Duration::ZERO)
+    }
+
+    fn poll_roll_call(&mut self, _: bool) -> bool {
+        false
+    }
+
+    fn watches_exits(&self, _: Duration, _: Duration) -> bool {
+        false
     }
 
     fn client_startup(&self) -> Duration {

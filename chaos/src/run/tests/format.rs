@@ -15,9 +15,7 @@ pub(super) fn action_text(line: &ActionLine) -> String {
             let nodes: Vec<&str> = rules.iter().map(|rule| rule.node.as_str()).collect();
             ("machine", nodes.join(" "))
         }
-        Action::Damage { nodes, .. } | Action::DamageFiles { nodes, .. } => {
-            ("damage", nodes.join(" "))
-        }
+        Action::Damage { nodes, .. } => ("damage", nodes.join(" ")),
         Action::Fall { nodes } => ("fall", nodes.join(" ")),
         Action::Upgrade { nodes, .. } => ("upgrade", nodes.join(" ")),
         Action::Add { server } => ("add", server.clone()),
@@ -34,9 +32,10 @@ pub(super) fn action_text(line: &ActionLine) -> String {
             NodeChange::Paused { node } => Some(format!("{node} paused")),
             NodeChange::Resumed { node } => Some(format!("{node} resumed")),
             NodeChange::Nothing { node, reason } => Some(format!("{node} nothing: {reason}")),
-            NodeChange::Links { .. } | NodeChange::LinksLater { .. } | NodeChange::Clock { .. } => {
-                None
-            }
+            NodeChange::Links { .. }
+            | NodeChange::LinksLater { .. }
+            | NodeChange::Clock { .. }
+            | NodeChange::ClockGap { .. } => None,
             NodeChange::Machine { node, .. } => Some(format!("{node} told")),
             NodeChange::MachineLater { node, .. } => Some(format!("{node} told later")),
             NodeChange::Flipped { node, .. } => Some(format!("{node} flipped")),

@@ -12,7 +12,7 @@ use crate::history::HistoryWriter;
 use crate::record::CpuWait;
 use crate::result::{Outcome as Judged, Verdict};
 use crate::system::Rejoin;
-use crate::under_test::{CommandId, CommandResult, Effect, OperatorBackend, Readiness};
+use crate::under_test::{CommandId, CommandResult, Delivery, OperatorBackend, Readiness};
 use crate::workload::{Call, OpKind, Operation, Outcome, Return};
 
 const SYSTEM: &str = "{servers: {start: kv, ready: {tcp: 1}}, clients: {run: client}, workloads: [set], \
@@ -146,9 +146,9 @@ impl Backend for Store {
         self.now
     }
 
-    fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
+    fn apply(&mut self, action: &Action) -> Result<Vec<NodeChange>, BackendError> {
         let node = action.nodes().expect("no rules")[0].clone();
-        Ok(Effect::new(vec![match action {
+        Ok(vec![match action {
             Action::Kill { .. } | Action::Stop { .. } if !self.down.insert(node.clone()) => {
                 NodeChange::noop(&node, "it is down")
             }
@@ -183,7 +183,7 @@ impl Backend for Store {
                     printed: String::new(),
                 }
             }
-        }]))
+        }])
     }
 
     fn submit(&mut self, op: Op) {
@@ -213,7 +213,7 @@ impl Backend for Store {
         }
     }
 
-    fn poll(&mut self, until: Duration) -> Vec<Observation> {
+    fn poll(&mut self, until: Duration, _: Delivery, observed: &mut Vec<Observation>) {
         if self.inbox.is_empty() {
             self.now = self.now.max(until);
         }
@@ -226,7 +226,7 @@ impl Backend for Store {
                 is_saturating: false,
             }];
         }
-        std::mem::take(&mut self.inbox)
+        std::mem::swap(observed, &mut self.inbox);
     }
 
     fn cpu_waits(&self) -> &[CpuWait] {

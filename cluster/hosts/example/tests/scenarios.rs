@@ -8,6 +8,7 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use paxosctl_hosts::ClockRate;
 use paxosctl_hosts::{Cluster, ClusterError, LinkFault, Pid, Rule, UnsyncedPolicy};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn Error>>;
@@ -314,7 +315,7 @@ fn a_host_can_have_its_own_clock() -> Result {
     let before = now(&cluster)?;
     cluster.host("a")?.set_clock(paxosctl_hosts::ClockSetting {
         ahead_us: 3_600_000_000,
-        rate_permille: 1000,
+        rate: ClockRate::TRUE,
     })?;
     assert!(now(&cluster)? - before >= 3599);
     Ok(())

@@ -9,7 +9,6 @@ use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::libc;
 use nix::unistd::{Whence, lseek64};
-use paxosctl_faults::internal::fuse;
 
 use super::durability::SECTOR;
 use super::filesystem::FileSystem;
@@ -33,7 +32,9 @@ impl FileSystem {
         out: &mut Response,
     ) -> Result<(), Errno> {
         let file = self.inodes.file(node, false)?;
-        fuse::read(&self.faults, self.path_for_faults(node).as_deref()).map_err(errno)?;
+        self.faults
+            .check_read(self.path_for_faults(node).as_deref())
+            .map_err(errno)?;
         out.fill_with(length as usize, |bytes| read_fully(&file, offset, bytes))
             .map_err(errno)
     }
@@ -60,7 +61,7 @@ impl FileSystem {
     ) -> Result<usize, Errno> {
         let (file, length) = self.writable(node)?;
         let path = self.path_for_faults(node);
-        fuse::write(&self.faults, path.as_deref()).map_err(errno)?;
+        self.faults.check_write(path.as_deref()).map_err(errno)?;
         let end = offset + bytes.len() as u64;
         let saved = (self.undo_data)
             .save(&file, offset..end.min(length).max(offset), false)

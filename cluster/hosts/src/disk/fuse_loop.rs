@@ -17,7 +17,6 @@ use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, poll};
 use paxosctl_faults::host::ActiveDiskFaults;
-use paxosctl_faults::internal::fuse;
 use paxosctl_faults::monotonic;
 
 use super::Disk;
@@ -188,7 +187,7 @@ fn await_hung_disk(
         };
         lock(&mount.pending).insert(request.unique, request.thread);
         hand_over(mount, reading);
-        fuse::hang_write(&mount.faults, write.path.as_deref());
+        mount.faults.hang_write(write.path.as_deref());
         if lock(&mount.pending).remove(&request.unique).is_none() {
             return Err(BLOCKED);
         }

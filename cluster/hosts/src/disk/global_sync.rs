@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 use paxosctl_faults::host::HostFault;
-use paxosctl_faults::internal::{ServerFault, fuse};
 
 use super::durability::{SyncScope, WHOLE_FILE};
 use super::filesystem::FileSystem;
@@ -109,11 +108,7 @@ impl FileSystem {
         }
         for node in Vec::from_iter(self.durability.dirty_files()) {
             let path = self.path_for_faults(node);
-            if fuse::has_rule(
-                &self.faults,
-                ServerFault::Host(HostFault::FailSync),
-                path.as_deref(),
-            ) {
+            if self.faults.has_rule(HostFault::FailSync, path.as_deref()) {
                 (self.durability).sync_failed(node, scope.with_contents(), &WHOLE_FILE);
             }
         }

@@ -9,8 +9,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 
 use nix::libc::SIGKILL;
-use paxosctl_faults::host::FaultHit;
-use paxosctl_faults::internal::{IoFault, ServerFault, ServerRule, fuse};
+use paxosctl_faults::host::{HostFault, HostFaultRule, IoFault};
 use paxosctl_sim::guest;
 
 use super::Disk;
@@ -54,23 +53,17 @@ impl FileSystem {
             return None;
         }
         let path = self.path_for_faults(request.node);
-        fuse::has_rule(
-            &self.faults,
-            ServerFault::Io(IoFault::Hang),
-            path.as_deref(),
-        )
-        .then_some(HungWrite { path })
+        self.faults
+            .has_rule(HostFault::Io(IoFault::Hang), path.as_deref())
+            .then_some(HungWrite { path })
     }
 
     /// The open files whose reads fail. The kernel evicts any other file when it is opened.
     fn unreadable_files(&self) -> Vec<u64> {
         let is_unreadable = |node: &u64| {
             let path = self.path_for_faults(*node);
-            fuse::has_rule(
-                &self.faults,
-                ServerFault::Io(IoFault::ReadError),
-                path.as_deref(),
-            )
+            self.faults
+                .has_rule(HostFault::Io(IoFault::ReadError), path.as_deref())
         };
         self.inodes.open_nodes().filter(is_unreadable).collect()
     }
@@ -84,19 +77,14 @@ pub fn release_killed_threads(disk: &Disk, proc: &Path) {
     }
 }
 
-/// [`Disk::set_faults`] for all kinds of rules.
-pub fn set_disk_rules(disk: &Disk, generation: u64, rules: &[ServerRule]) -> Vec<FaultHit> {
-    disk.set_rules(generation, rules)
-}
-
 impl Disk {
     /// In a simulation, answers the queued requests if reads fail now or under `rules`. No thread waits for a read-ahead, so
     /// real time would otherwise decide whether and when it counts as a hit.
-    pub(super) fn drain_reads(&self, rules: &[ServerRule]) {
+    pub(super) fn drain_reads(&self, rules: &[HostFaultRule]) {
         let mut faults = rules.iter().map(|rule| rule.what);
         if guest::is_simulated()
-            && (fuse::fails_reads(&self.faults)
-                || faults.any(|fault| fault == ServerFault::Io(IoFault::ReadError)))
+            && (self.faults.fails_reads()
+                || faults.any(|fault| fault == HostFault::Io(IoFault::ReadError)))
         {
             drop(self.store());
         }
@@ -104,7 +92,7 @@ impl Disk {
 
     /// Evicts the files whose reads fail from the page cache.
     pub(super) fn evict_unreadable_files(&self) {
-        if !fuse::fails_reads(&self.faults) {
+        if !self.faults.fails_reads() {
             return;
         }
         // The kernel writes dirty pages back first, so the file system must not stay locked.

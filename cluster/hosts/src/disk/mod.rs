@@ -50,16 +50,14 @@ pub use durability::{Condition, CrashChoice, Scenario};
 use filesystem::{FileSystem, Owner};
 use fuse_loop::{Mount, lock};
 pub(crate) use global_sync::{SYNC_ALL_XATTR, poll_global_sync};
-pub use io_faults::{release_killed_threads, set_disk_rules};
+pub use io_faults::release_killed_threads;
 use nix::unistd::{getegid, geteuid};
 pub use observer::{FileEvent, FileOperation, HeldOperation};
 use paxosctl_faults::host::{
     ActiveDiskFaults, DiskHooks, FaultHit, HostFaults, LogRegion, UnsyncedPolicy,
 };
 pub use paxosctl_faults::host::{Flipped, LostData};
-use paxosctl_faults::internal::{Hold, SyncHooks, disk_faults};
-use paxosctl_faults::internal::{ServerRule, fuse};
-use paxosctl_faults::monotonic;
+use paxosctl_faults::{Hold, monotonic};
 use paxosctl_sim::guest;
 pub use recording::{CrashState, OptionalLoss, Recording, Replay};
 pub use snapshot::DiskSnapshot;
@@ -106,7 +104,7 @@ impl Disk {
             group: id_inside(getegid().as_raw()),
         };
         let fault_state = Arc::<FaultState>::default();
-        let faults = Arc::new(disk_faults(0, fault_state.clone()));
+        let faults = Arc::new(ActiveDiskFaults::new(0, fault_state.clone()));
         let scratch = fs::canonicalize(scratch)?;
         if scratch.starts_with(&dir) {
             let text = "a disk's backing store cannot be inside its mount point";
@@ -198,13 +196,8 @@ impl Disk {
     /// only fsyncs are slow or fail, and a full disk accepts writes that need no new space. A torn write also turns the
     /// power off. A rule that ends stops delaying the fsyncs in progress. Returns the final hit counts of the rules that ended.
     pub fn set_faults(&self, table: &HostFaults) -> Vec<FaultHit> {
-        self.set_rules(table.generation, &ServerRule::from_host_rules(&table.rules))
-    }
-
-    /// [`Disk::set_faults`] for all kinds of rules.
-    fn set_rules(&self, generation: u64, rules: &[ServerRule]) -> Vec<FaultHit> {
-        self.drain_reads(rules);
-        let ended = fuse::set_rules(&self.faults, generation, rules);
+        self.drain_reads(&table.rules);
+        let ended = self.faults.set(table);
         self.evict_unreadable_files();
         if guest::is_simulated() {
             simulated::reschedule_syncs(&self.store);
@@ -329,7 +322,7 @@ impl FaultState {
     }
 }
 
-impl SyncHooks for FaultState {
+impl DiskHooks for FaultState {
     fn hold(&self, hold: Hold) {
         if guest::is_simulated() {
             return simulated::HOLD.set(hold);
@@ -340,12 +333,6 @@ impl SyncHooks for FaultState {
             let waited = self.changed.wait_timeout(is_off, left);
             (is_off, _) = waited.unwrap_or_else(PoisonError::into_inner);
         }
-    }
-}
-
-impl DiskHooks for FaultState {
-    fn hold_up(&self, by: Duration) {
-        self.hold(by.into());
     }
 
     fn strike(&self, strike: FaultHit) {

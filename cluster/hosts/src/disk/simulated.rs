@@ -19,8 +19,7 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use paxosctl_faults::internal::{Hold, fuse};
-use paxosctl_faults::monotonic;
+use paxosctl_faults::{Hold, monotonic};
 use paxosctl_sim::guest::{self, Caller};
 
 use super::filesystem::{BLOCKED, FileSystem};
@@ -233,7 +232,7 @@ impl Device {
             && !is_held
             && let Some(write) = store.hung_write(request)
         {
-            fuse::hang_write(&store.faults, write.path.as_deref());
+            store.faults.hang_write(write.path.as_deref());
             (store.running_syncs).push(RunningSync::begin(caller, HOLD.take(), None));
             return Err(REPEAT);
         }

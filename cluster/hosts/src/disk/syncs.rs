@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use nix::errno::Errno;
 use paxosctl_faults::host::ActiveDiskFaults;
-use paxosctl_faults::internal::fuse;
 
 use super::durability::{SyncScope, WHOLE_FILE};
 use super::filesystem::FileSystem;
@@ -55,7 +54,7 @@ impl PendingSync {
             SyncTarget::Disk {
                 unsynced_files,
                 may_fail,
-            } => fuse::sync_all(faults, unsynced_files, *may_fail),
+            } => faults.sync_all(unsynced_files, *may_fail),
         }
     }
 

@@ -242,7 +242,7 @@ impl Link {
 fn port_filters(rules: &[Rule]) -> Vec<PortFilter> {
     let mut filters: Vec<PortFilter> = Vec::new();
     for rule in rules {
-        let ranges = rule.ports();
+        let ranges = rule.ports.clone();
         if !ranges.is_empty() && filters.iter().all(|filter| filter.rule != rule.id) {
             filters.push(PortFilter {
                 rule: rule.id.clone(),

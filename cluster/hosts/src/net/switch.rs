@@ -21,9 +21,10 @@ use nix::sys::eventfd::EventFd;
 use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use nix::unistd;
-use paxosctl_faults::internal::{Hold, HoldQueue, LinkHolds};
-use paxosctl_faults::link::{DelayQueue, LinkHits, LinkRules, PacketPorts, Side, Verdict};
-use paxosctl_faults::monotonic;
+use paxosctl_faults::link::{
+    DelayQueue, HoldQueue, LinkHits, LinkHolds, LinkRules, PacketPorts, Side, Verdict,
+};
+use paxosctl_faults::{Hold, monotonic};
 use paxosctl_sim::guest;
 
 use super::dns::{self, Directory, LookupHits, Zone};

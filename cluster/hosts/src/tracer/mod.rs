@@ -51,16 +51,15 @@ use vdso::VdsoPatch;
 pub struct ClockSetting {
     /// Offset from the machine's clock at the time of setting, in microseconds. Negative means behind.
     pub ahead_us: i64,
-    /// How fast it runs from now on, in thousandths of the true speed, or a finer rate from
-    /// [`ClockRate::encode`].
-    pub rate_permille: u32,
+    /// How fast it runs from now on.
+    pub rate: ClockRate,
 }
 
 impl ClockSetting {
     /// The machine's own time.
     pub const RIGHT: ClockSetting = ClockSetting {
         ahead_us: 0,
-        rate_permille: 1000,
+        rate: ClockRate::TRUE,
     };
 
     /// Returns the clock's reading if it is set at the true time `true_time`, both in nanoseconds since 1970. The kernel
@@ -78,8 +77,7 @@ impl Disk {
     pub(crate) fn set_clock(&self, setting: ClockSetting) {
         // The supervisor of a simulation replaces all timestamps.
         if !guest::is_simulated() {
-            let rate = ClockRate::decode(setting.rate_permille);
-            self.stamp_by(|truth| setting.wall_at(truth), rate);
+            self.stamp_by(|truth| setting.wall_at(truth), setting.rate);
         }
     }
 }
@@ -87,10 +85,7 @@ impl Disk {
 /// Sets the clock of a simulated host, which has no tracer.
 pub(crate) fn set_simulated_clock(setting: ClockSetting) -> ClockSet {
     let truth = time_page::now(libc::CLOCK_REALTIME);
-    let (after, rate) = (
-        setting.wall_at(truth),
-        ClockRate::decode(setting.rate_permille),
-    );
+    let (after, rate) = (setting.wall_at(truth), setting.rate);
     let before = guest::set_clock(after, rate.millionths().into());
     ClockSet {
         before_us: (before - truth) / 1000,

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicI64, AtomicU32, Ordering, fence};
 
 use nix::errno::Errno;
 use nix::libc::{self, c_int, clockid_t, timespec};
-use paxosctl_faults::host::ClockRate;
 
 use super::ClockSetting;
 use super::arch::code;
@@ -106,7 +105,7 @@ impl TimePage {
         let rate = match setting {
             ClockSetting::RIGHT => 0,
             setting => {
-                let millionths = ClockRate::decode(setting.rate_permille).millionths();
+                let millionths = setting.rate.millionths();
                 i64::from(millionths) * TRUE_RATE / 1_000_000
             }
         };

@@ -27,7 +27,7 @@ use paxosctl_engine::fault::MembersChange;
 use paxosctl_engine::plan::Load;
 use paxosctl_engine::record::{Circumstances, CpuWait};
 use paxosctl_engine::under_test::{
-    Action, Backend, BackendError, Effect, ExecutionMode, ExitStatus, ExpectedExit,
+    Action, Backend, BackendError, Delivery, ExecutionMode, ExitStatus, ExpectedExit,
     HostFaultTables, JobId, JobTable, NodeChange, Observation, Op, ServerDisks,
 };
 use paxosctl_faults::link::LinkRules;
@@ -380,7 +380,7 @@ impl Backend for ChatBackend {
             .map_or(Duration::ZERO, |ready| monotonic().saturating_sub(ready))
     }
 
-    fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
+    fn apply(&mut self, action: &Action) -> Result<Vec<NodeChange>, BackendError> {
         let changes = match action {
             Action::Kill { .. } | Action::Stop { .. } | Action::Start { .. } => {
                 Ok(self.complete(action))
@@ -392,6 +392,7 @@ impl Backend for ChatBackend {
             Action::Damage {
                 nodes,
                 damage,
+                files: None,
                 seed,
             } => Ok(self.damage_all(nodes, *damage, *seed)),
             // The node reports this event itself.
@@ -400,11 +401,11 @@ impl Backend for ChatBackend {
             Action::Remove { server } => self.begin_reconfig(MembersChange::Remove, server),
             Action::Replace { server } => self.begin_reconfig(MembersChange::Replace, server),
             // Chat plans with such faults are rejected at parse time.
-            Action::Upgrade { .. } | Action::Step { .. } | Action::DamageFiles { .. } => {
+            Action::Upgrade { .. } | Action::Step { .. } | Action::Damage { .. } => {
                 Err(BackendError("the chat does not support this action".into()))
             }
         }?;
-        Ok(Effect::new(changes))
+        Ok(changes)
     }
 
     fn is_leaving(&mut self, client: &str) -> bool {
@@ -445,7 +446,7 @@ impl Backend for ChatBackend {
         }
     }
 
-    fn poll(&mut self, until: Duration) -> Vec<Observation> {
+    fn poll(&mut self, until: Duration, _: Delivery, observed: &mut Vec<Observation>) {
         self.pump();
         loop {
             let known = self.reconfig_changes().len();
@@ -467,8 +468,8 @@ impl Backend for ChatBackend {
         let ready_us = self
             .ready
             .map_or(u64::MAX, paxosctl_engine::history::micros);
-        let mut observations = std::mem::take(&mut self.inbox);
-        for observation in &mut observations {
+        std::mem::swap(observed, &mut self.inbox);
+        for observation in observed {
             if let Observation::Node { event, .. } = observation {
                 event.at_us = event.at_us.saturating_sub(ready_us);
             }
@@ -476,7 +477,6 @@ impl Backend for ChatBackend {
         if self.cpu.as_ref().is_some_and(CpuMonitor::is_due) {
             self.sample_cpu();
         }
-        observations
     }
 
     fn circumstances(&mut self) -> Circumstances {

@@ -2,7 +2,6 @@
 
 use nix::sys::signal::Signal;
 use paxosctl_engine::under_test::{Action, BackendError, NodeChange, Observation, Readiness};
-use paxosctl_faults::internal::ServerRule;
 
 use super::ExternalBackend;
 use super::start::StartError;
@@ -31,7 +30,7 @@ impl ExternalBackend {
             }
             Action::Links { rules } => return self.set_links(rules),
             Action::Machine { rules } => {
-                return Ok(self.set_host_faults(&ServerRule::from_host_rules(rules)));
+                return Ok(self.set_host_faults(&rules));
             }
             // Plans with such faults are rejected at parse time.
             Action::Add { .. } | Action::Remove { .. } | Action::Replace { .. } => {

@@ -6,8 +6,7 @@ use std::net::Ipv4Addr;
 use nix::sys::signal::Signal;
 use paxosctl_engine::record::{NameOutage, NewAddress};
 use paxosctl_engine::under_test::{BackendError, HostFaultTables};
-use paxosctl_faults::host::FaultHit;
-use paxosctl_faults::internal::{AddressFault, ServerFault, ServerRule};
+use paxosctl_faults::host::{AddressFault, FaultHit, HostFault, HostFaultRule};
 use paxosctl_hosts::internal::{LookupFault, set_directory, take_lookup_hits};
 
 use super::ExternalBackend;
@@ -31,8 +30,8 @@ pub(super) struct Addresses {
 impl ExternalBackend {
     /// # Errors
     /// A rule needs the name server, and the cluster was started without it.
-    pub(super) fn require_names(&self, rules: &[ServerRule]) -> Result<(), BackendError> {
-        let needs_names = |rule: &ServerRule| matches!(rule.what, ServerFault::Address(_));
+    pub(super) fn require_names(&self, rules: &[HostFaultRule]) -> Result<(), BackendError> {
+        let needs_names = |rule: &HostFaultRule| matches!(rule.what, HostFault::Address(_));
         if self.map.uses_names || !rules.iter().any(needs_names) {
             return Ok(());
         }
@@ -48,7 +47,7 @@ impl ExternalBackend {
             let name = self.servers[index].name.clone();
             let rules = self.host_faults.rules(&name).to_vec();
             for rule in &rules {
-                if rule.what == ServerFault::Address(AddressFault::Change)
+                if rule.what == HostFault::Address(AddressFault::Change)
                     && !before.rules(&name).contains(rule)
                 {
                     self.change_address(index, &rule.id);
@@ -91,11 +90,11 @@ impl ExternalBackend {
         self.record_address_hits(index, rule, 1);
     }
 
-    fn lookup_fault(&self, index: usize, rule: &ServerRule) -> Option<LookupFault> {
+    fn lookup_fault(&self, index: usize, rule: &HostFaultRule) -> Option<LookupFault> {
         let previous = self.addresses.previous.get(&index).copied();
         let answer = match rule.what {
-            ServerFault::Address(AddressFault::FailedLookup) => None,
-            ServerFault::Address(AddressFault::StaleLookup) => {
+            HostFault::Address(AddressFault::FailedLookup) => None,
+            HostFault::Address(AddressFault::StaleLookup) => {
                 previous.or(Some(nth_address(UNUSED_BLOCK, index)))
             }
             _ => return None,

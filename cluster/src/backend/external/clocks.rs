@@ -3,6 +3,7 @@
 
 use paxosctl_engine::record::{ClockGaps, Fact};
 use paxosctl_engine::under_test::NodeChange;
+use paxosctl_faults::host::ClockRate;
 use paxosctl_faults::host::{HostFault, HostFaultRule};
 use paxosctl_hosts::{ClockSet, ClockSetting, Host, HostError};
 use paxosctl_node::host_faults::Clock;
@@ -27,7 +28,7 @@ pub struct ServerClock {
 
 /// Result of updating a clock.
 pub enum ClockUpdate {
-    Now(Result<(ClockSet, u32), HostError>),
+    Now(Result<(ClockSet, ClockRate), HostError>),
     /// Deferred, because the server has no host now.
     Later,
 }
@@ -41,7 +42,7 @@ impl ServerClock {
             files: None,
             what: HostFault::Clock {
                 jump_us,
-                rate_permille: 1000,
+                rate: ClockRate::TRUE,
             },
         });
         let initial: Vec<HostFaultRule> = initial.into_iter().collect();
@@ -94,7 +95,7 @@ impl ServerClock {
             .for_each(|clock| clock.apply(&self.rules));
         let wanted = self.setting();
         let set = host.set_clock(wanted);
-        Some(ClockUpdate::Now(set.map(|set| (set, wanted.rate_permille))))
+        Some(ClockUpdate::Now(set.map(|set| (set, wanted.rate))))
     }
 
     /// Offset from the machine's clock, in microseconds.
@@ -105,7 +106,7 @@ impl ServerClock {
     fn setting(&self) -> ClockSetting {
         ClockSetting {
             ahead_us: self.ahead_us(),
-            rate_permille: self.clock.rate_permille(),
+            rate: self.clock.rate(),
         }
     }
 }
@@ -117,11 +118,11 @@ impl ClockUpdate {
         match self {
             ClockUpdate::Later => NodeChange::MachineLater { node, generation },
             ClockUpdate::Now(Err(error)) => NodeChange::noop(server, &error.to_string()),
-            ClockUpdate::Now(Ok((set, rate_permille))) => NodeChange::Clock {
+            ClockUpdate::Now(Ok((set, rate))) => NodeChange::Clock {
                 node,
                 before_us: set.before_us,
                 after_us: set.after_us,
-                rate_permille,
+                rate,
             },
         }
     }
@@ -140,14 +141,19 @@ impl ExternalBackend {
         Some(gaps)
     }
 
-    /// Surveys the clocks that `changes` set.
-    pub(super) fn survey_changed_clocks(&mut self, changes: &[NodeChange]) -> Vec<ClockGaps> {
+    /// Surveys the clocks that `changes` set, and returns their gaps.
+    pub(super) fn survey_changed_clocks(&mut self, changes: &[NodeChange]) -> Vec<NodeChange> {
         let mut gaps = Vec::new();
         for place in 0..self.servers.len() {
             let name = &self.servers[place].name;
             let is_set = |change: &NodeChange| matches!(change, NodeChange::Clock { node, .. } if node == name);
-            if changes.iter().any(is_set) {
-                gaps.extend(self.survey_clock(place));
+            if changes.iter().any(is_set)
+                && let Some(clock) = self.survey_clock(place)
+            {
+                gaps.extend(clock.gaps.into_iter().map(|gap| NodeChange::ClockGap {
+                    node: clock.server.clone(),
+                    gap,
+                }));
             }
         }
         gaps

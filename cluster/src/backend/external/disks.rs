@@ -9,10 +9,9 @@ use paxosctl_engine::under_test::{
     Action, Crash, Flipped, LinkHits, LostData, NodeChange, Observation, ServerDisks,
     format_file_list,
 };
-use paxosctl_faults::host::FaultHit;
-use paxosctl_faults::internal::{IoFault, ServerFault, ServerRule};
+use paxosctl_faults::host::{FaultHit, HostFault, HostFaultRule, HostFaults, IoFault};
 use paxosctl_hosts::Disk;
-use paxosctl_hosts::internal::{release_killed_threads, set_disk_rules};
+use paxosctl_hosts::internal::release_killed_threads;
 
 use super::ExternalBackend;
 use super::events::FATAL_PANIC_DELAY;
@@ -25,7 +24,7 @@ const NO_FAULT_DISK: &str = "it has no fault-injecting disk";
 
 impl ExternalBackend {
     /// Replaces the active disk and clock fault rules.
-    pub(super) fn set_host_faults(&mut self, rules: &[ServerRule]) -> Vec<NodeChange> {
+    pub(super) fn set_host_faults(&mut self, rules: &[HostFaultRule]) -> Vec<NodeChange> {
         let before = self.map.uses_names.then(|| self.host_faults.clone());
         for server in &mut self.servers {
             if rules
@@ -35,7 +34,7 @@ impl ExternalBackend {
                 server.faulty_since.get_or_insert_with(monotonic);
             }
         }
-        let names = self.host_faults.replace_all(rules);
+        let names = self.host_faults.replace(rules);
         let generation = self.host_faults.generation();
         let mut changes = Vec::new();
         for node in names {
@@ -58,7 +57,7 @@ impl ExternalBackend {
                 }
                 continue;
             };
-            let ended = set_disk_rules(disk, generation, self.host_faults.rules(&node));
+            let ended = disk.set_faults(table);
             let rules: Vec<String> = self
                 .host_faults
                 .rules(&node)
@@ -66,7 +65,7 @@ impl ExternalBackend {
                 .map(|rule| rule.id.clone())
                 .collect();
             let mut faults = self.host_faults.rules(&node).iter().map(|rule| rule.what);
-            if faults.any(|fault| !matches!(fault, ServerFault::Address(_))) {
+            if faults.any(|fault| !matches!(fault, HostFault::Address(_))) {
                 self.storage.record_rule(index);
             }
             self.record_hits(index, ended);
@@ -98,8 +97,11 @@ impl ExternalBackend {
         let hangs = Vec::from_iter(rules.iter().filter(|rule| is_hang(rule)).cloned());
         (server.fault_hits).retain(|id, _| hangs.iter().any(|rule| rule.id == *id));
         if let (Some(disk), Some(table)) = (&server.disk, table) {
-            set_disk_rules(disk, table.generation, &hangs);
-            set_disk_rules(disk, table.generation, rules);
+            disk.set_faults(&HostFaults {
+                generation: table.generation,
+                rules: hangs,
+            });
+            disk.set_faults(table);
         }
     }
 
@@ -235,8 +237,8 @@ impl ExternalBackend {
     }
 }
 
-fn is_hang(rule: &ServerRule) -> bool {
-    rule.what == ServerFault::Io(IoFault::Hang)
+fn is_hang(rule: &HostFaultRule) -> bool {
+    rule.what == HostFault::Io(IoFault::Hang)
 }
 
 /// The disk of a server that is down.
@@ -248,12 +250,13 @@ pub(super) fn damage(disk: &Disk, action: &Action) -> NodeChange {
         Action::Damage {
             nodes,
             damage,
+            files: None,
             seed,
         } => OfflineDisk(disk).damage(&nodes[0], *damage, *seed),
-        Action::DamageFiles {
+        Action::Damage {
             nodes,
             damage,
-            files,
+            files: Some(files),
             seed,
         } => {
             let node = &nodes[0];

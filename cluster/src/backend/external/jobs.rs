@@ -70,12 +70,10 @@ impl ExternalBackend {
             Action::Step { step, .. } => self
                 .begin_step(node, step)
                 .map(|command| State::Acting(command, step.clone())),
-            Action::Damage { .. } | Action::DamageFiles { .. } => {
-                self.take_offline(node).map(|disk| {
-                    let action = action.clone();
-                    State::Damaging(thread::spawn(move || disks::damage(&disk, &action)))
-                })
-            }
+            Action::Damage { .. } => self.take_offline(node).map(|disk| {
+                let action = action.clone();
+                State::Damaging(thread::spawn(move || disks::damage(&disk, &action)))
+            }),
             _ => return None,
         };
         if let (Action::Stop { .. }, Ok(State::Exiting { kill_at })) = (action, &state)

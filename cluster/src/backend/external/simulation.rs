@@ -62,10 +62,10 @@ impl MonotonicClock {
     pub fn apply(&self, rules: &[HostFaultRule]) {
         let rule = rules.iter().rfind(|rule| self.faults.contains(&rule.id));
         let rate = match rule.map(|rule| rule.what) {
-            Some(HostFault::Clock { rate_permille, .. }) => rate_permille,
-            _ => 1000,
+            Some(HostFault::Clock { rate, .. }) => rate,
+            _ => ClockRate::TRUE,
         };
-        guest::set_monotonic_rate(self.address, ClockRate::decode(rate).millionths());
+        guest::set_monotonic_rate(self.address, rate.millionths());
     }
 }
 

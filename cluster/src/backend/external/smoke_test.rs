@@ -9,7 +9,7 @@ use std::time::Duration;
 use paxosctl_engine::plan::{self, Cluster, Plan};
 use paxosctl_engine::record::UnmatchedAnswer;
 use paxosctl_engine::system::{Description, System};
-use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation, Op};
+use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation, Op, observe};
 use paxosctl_engine::workload::{Model, Operation, Outcome, Return};
 use paxosctl_hosts::{DiskSnapshot, Recording, remove_all};
 use paxosctl_text::message;
@@ -439,11 +439,11 @@ impl SmokeCluster {
     }
 
     fn apply(&mut self, action: &Action) -> Result<(), String> {
-        let effect = self
+        let changes = self
             .system
             .apply(action)
             .map_err(|error| error.to_string())?;
-        match effect.changes.into_iter().next() {
+        match changes.into_iter().next() {
             Some(NodeChange::Nothing { reason, .. }) => Err(reason),
             _ => Ok(()),
         }
@@ -453,7 +453,7 @@ impl SmokeCluster {
     fn poll_events(&mut self) -> Result<Vec<Observation>, StartError> {
         self.system.check_interrupt()?;
         let until = self.system.now() + Duration::from_millis(100);
-        let seen = self.system.poll(until);
+        let seen = observe(&mut self.system, until);
         for observation in &seen {
             if let Observation::Died {
                 node,

@@ -5,11 +5,10 @@ use std::time::Duration;
 use paxosctl_engine::plan::Watch;
 use paxosctl_engine::record::{Circumstances, CpuWait};
 use paxosctl_engine::under_test::{
-    Action, Backend, BackendError, Effect, JobId, NodeChange, Observation, Op, OperatorBackend,
-    ServerQuery,
+    Action, Backend, BackendError, ClientBackend, Delivery, JobId, LeaderStatus, NodeChange,
+    Observation, Op, OperatorBackend, ProbeBackend, RestartDoubt, ServerQuery, TriggerBackend,
 };
 use paxosctl_engine::workload::watch::LastAcks;
-use paxosctl_faults::internal::ServerRule;
 
 use super::readiness::Prober;
 use super::resources::ResourceMonitor;
@@ -17,16 +16,6 @@ use super::worker::Worker;
 use super::{ExternalBackend, OpSource};
 use crate::clock::monotonic;
 use crate::process::wait::{ProcessMonitor, not_started};
-
-impl ExternalBackend {
-    fn effect(&mut self, changes: Vec<NodeChange>) -> Effect {
-        let clock_gaps = self.survey_changed_clocks(&changes);
-        Effect {
-            changes,
-            clock_gaps,
-        }
-    }
-}
 
 impl Backend for ExternalBackend {
     fn world(&self) -> paxosctl_engine::under_test::ExecutionMode {
@@ -38,19 +27,15 @@ impl Backend for ExternalBackend {
             .map_or(Duration::ZERO, |ready| monotonic().saturating_sub(ready))
     }
 
-    fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
+    fn apply(&mut self, action: &Action) -> Result<Vec<NodeChange>, BackendError> {
+        if let Action::Machine { rules } = action {
+            self.require_names(rules)?;
+        }
         self.note_fault();
         paxosctl_sim::guest::tick();
-        let changes = self.execute(action)?;
-        Ok(self.effect(changes))
-    }
-
-    fn set_server_rules(&mut self, rules: &[ServerRule]) -> Result<Effect, BackendError> {
-        self.require_names(rules)?;
-        self.note_fault();
-        paxosctl_sim::guest::tick();
-        let changes = self.set_host_faults(rules);
-        Ok(self.effect(changes))
+        let mut changes = self.execute(action)?;
+        changes.extend(self.survey_changed_clocks(&changes));
+        Ok(changes)
     }
 
     fn begin_action(&mut self, action: &Action) -> Option<JobId> {
@@ -72,24 +57,20 @@ impl Backend for ExternalBackend {
         }
     }
 
-    fn operator(&mut self) -> Option<&mut dyn OperatorBackend> {
+    fn triggers(&mut self) -> Option<&mut dyn TriggerBackend> {
         Some(self)
     }
 
-    fn poll_watches(&mut self, acks: &LastAcks, is_late: bool) -> bool {
-        self.advance_final_polls(acks, is_late)
+    fn probes(&mut self) -> Option<&mut dyn ProbeBackend> {
+        Some(self)
     }
 
-    fn release_probe(&mut self) -> Option<Duration> {
-        self.release_stream()
+    fn clients(&mut self) -> Option<&mut dyn ClientBackend> {
+        Some(self)
     }
 
-    fn poll_roll_call(&mut self, is_late: bool) -> bool {
-        self.last_roll_call(is_late)
-    }
-
-    fn watches_exits(&self, settle: Duration, deadline: Duration) -> bool {
-        self.is_watching_exits(settle, deadline)
+    fn operator(&mut self) -> Option<&mut dyn OperatorBackend> {
+        Some(self)
     }
 
     fn failure(&self) -> Option<BackendError> {
@@ -156,7 +137,7 @@ impl Backend for ExternalBackend {
         }
     }
 
-    fn poll(&mut self, until: Duration) -> Vec<Observation> {
+    fn poll(&mut self, until: Duration, _: Delivery, observed: &mut Vec<Observation>) {
         self.pump();
         while self.inbox.is_empty() && !self.interrupt.is_set() {
             let now = self.now();
@@ -173,7 +154,7 @@ impl Backend for ExternalBackend {
             self.sample_cpu();
         }
         self.sample_resources();
-        std::mem::take(&mut self.inbox)
+        std::mem::swap(observed, &mut self.inbox);
     }
 
     fn circumstances(&mut self) -> Circumstances {
@@ -199,13 +180,15 @@ impl Backend for ExternalBackend {
     fn cpu_waits(&self) -> &[CpuWait] {
         self.cpu.waits()
     }
+}
 
+impl TriggerBackend for ExternalBackend {
     fn has_printed(&mut self, server: &str, text: &str) -> bool {
         self.is_triggered(server, text)
     }
 
-    fn why_not_printed(&mut self, server: &str, text: &str) -> Option<String> {
-        Some(self.trigger_hint(server, text))
+    fn why_not_printed(&mut self, server: &str, text: &str) -> String {
+        self.trigger_hint(server, text)
     }
 
     fn watch(&mut self, id: usize, watch: &Watch) {
@@ -227,32 +210,9 @@ impl Backend for ExternalBackend {
     fn has_lost_thread(&mut self, id: usize) -> bool {
         self.failpoints.has_lost_thread(id, self.now_us())
     }
+}
 
-    fn why_no_leader(&self) -> Option<String> {
-        self.leader_tracker.as_ref()?.doubt.clone()
-    }
-
-    fn is_presumed_leader(&self, server: &str) -> bool {
-        self.leader_evidence.is_presumed(server)
-    }
-
-    fn presumed_leader_awaited_until(&self, server: &str) -> Option<Duration> {
-        let until = self.leader_evidence.awaited_until(server)?;
-        until.checked_sub(self.ready?)
-    }
-
-    fn leader_doubted_until(&self, server: &str) -> Option<Duration> {
-        self.terms.doubted_until(server)?.checked_sub(self.ready?)
-    }
-
-    fn leader_disputed_until(&self, query: Option<&ServerQuery>) -> Option<Duration> {
-        if query.is_some_and(|it| !self.is_answered_by_tracker(it)) {
-            return None;
-        }
-        let until = self.leader_tracker.as_ref()?.disputed_until?;
-        until.checked_sub(self.ready?)
-    }
-
+impl ClientBackend for ExternalBackend {
     fn client_awaited_since(&self, id: u64) -> Option<Duration> {
         self.early_ops.get(&id).copied()
     }
@@ -261,18 +221,26 @@ impl Backend for ExternalBackend {
         self.client_startup
     }
 
-    fn ahead(&mut self) -> Option<String> {
-        let probe = self.start_probe(None);
-        self.await_probe(probe).ok()
+    fn poll_watches(&mut self, acks: &LastAcks, is_late: bool) -> bool {
+        self.advance_final_polls(acks, is_late)
     }
 
-    fn locate(&mut self, query: &ServerQuery) -> Result<String, String> {
-        let probe = self.start_probe(Some(query));
-        self.await_probe(probe)
+    fn release_probe(&mut self) -> Option<Duration> {
+        self.release_stream()
     }
 
-    fn begin_probe(&mut self, query: Option<&ServerQuery>) -> Option<JobId> {
-        Some(self.start_probe(query))
+    fn poll_roll_call(&mut self, is_late: bool) -> bool {
+        self.last_roll_call(is_late)
+    }
+
+    fn watches_exits(&self, settle: Duration, deadline: Duration) -> bool {
+        self.is_watching_exits(settle, deadline)
+    }
+}
+
+impl ProbeBackend for ExternalBackend {
+    fn begin_probe(&mut self, query: Option<&ServerQuery>) -> JobId {
+        self.start_probe(query)
     }
 
     fn poll_probe(&mut self, id: JobId) -> Option<Result<String, String>> {
@@ -281,5 +249,27 @@ impl Backend for ExternalBackend {
 
     fn cancel_probe(&mut self, id: JobId) {
         self.end_probe(id);
+    }
+
+    fn asks_leader_probe(&self, query: &ServerQuery) -> bool {
+        self.is_answered_by_tracker(query)
+    }
+
+    fn leader_status(&self) -> LeaderStatus {
+        let in_run = |time: Option<Duration>| time?.checked_sub(self.ready?);
+        let restarts = self.servers.iter().filter_map(|server| {
+            let doubt = RestartDoubt {
+                is_presumed: self.leader_evidence.is_presumed(&server.name),
+                awaited_until: in_run(self.leader_evidence.awaited_until(&server.name)),
+                doubted_until: in_run(self.terms.doubted_until(&server.name)),
+            };
+            (doubt != RestartDoubt::default()).then(|| (server.name.clone(), doubt))
+        });
+        let tracker = self.leader_tracker.as_ref();
+        LeaderStatus {
+            rejection: tracker.and_then(|tracker| tracker.doubt.clone()),
+            disputed_until: in_run(tracker.and_then(|tracker| tracker.disputed_until)),
+            restarts: restarts.collect(),
+        }
     }
 }

@@ -75,9 +75,7 @@ fn normalize(mut returned: CompletedOp, model: Model) -> CompletedOp {
         let request = returned.operation.value.clone().unwrap_or_default();
         let response = returned.value.take();
         let recorded = match model {
-            Model::Stream => {
-                kafka::record(function.base(), &request, &response.unwrap_or_default())
-            }
+            Model::Stream => kafka::record(function, &request, &response.unwrap_or_default()),
             Model::Watch => watch::record(function, &request, &response.unwrap_or_default()),
             _ => txn::answer(&request, response),
         };

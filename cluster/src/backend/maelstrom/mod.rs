@@ -33,8 +33,8 @@ use paxosctl_engine::record::{Circumstances, CpuWait};
 use paxosctl_engine::run::TimeLimit;
 use paxosctl_engine::system::{LogKind, MaelstromConfig};
 use paxosctl_engine::under_test::{
-    Action, Backend, BackendError, Effect, JobId, JobTable, MessageCounts, NodeChange, Observation,
-    Op,
+    Action, Backend, BackendError, Delivery, JobId, JobTable, MessageCounts, NodeChange,
+    Observation, Op,
 };
 use paxosctl_engine::workload::{Model, OpGenerator, Operation};
 use paxosctl_text as text;
@@ -409,8 +409,8 @@ impl Backend for MaelstromBackend {
             .map_or(Duration::ZERO, |ready| self.clock().saturating_sub(ready))
     }
 
-    fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
-        self.execute(action).map(Effect::new)
+    fn apply(&mut self, action: &Action) -> Result<Vec<NodeChange>, BackendError> {
+        self.execute(action)
     }
 
     fn begin_action(&mut self, action: &Action) -> Option<JobId> {
@@ -481,7 +481,7 @@ impl Backend for MaelstromBackend {
         }
     }
 
-    fn poll(&mut self, until: Duration) -> Vec<Observation> {
+    fn poll(&mut self, until: Duration, _: Delivery, observed: &mut Vec<Observation>) {
         self.pump();
         while self.inbox.is_empty() && !self.interrupt.is_set() && self.failed.is_none() {
             let now = self.now();
@@ -500,7 +500,7 @@ impl Backend for MaelstromBackend {
         if self.cpu.is_due() {
             self.sample_cpu();
         }
-        std::mem::take(&mut self.inbox)
+        std::mem::swap(observed, &mut self.inbox);
     }
 
     fn circumstances(&mut self) -> Circumstances {

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use paxosctl_engine::chat::trace::MessageOutcome;
 use paxosctl_engine::system::{LatencyDistribution, MaelstromConfig};
-use paxosctl_faults::internal::{Hold, HoldQueue, LinkHolds};
-use paxosctl_faults::link::{DelayQueue, DirectedLink, Distribution, LinkHits, LinkRules, Side};
+use paxosctl_faults::Hold;
+use paxosctl_faults::link::{
+    DelayQueue, DirectedLink, Distribution, HoldQueue, LinkHits, LinkHolds, LinkRules, Side,
+};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 

@@ -75,7 +75,7 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
             recording_plan(given, args.servers)
         }
     };
-    if plan.topology.members.is_some() || plan.has_dynamic_addresses() {
+    if plan.cluster.members.is_some() || plan.has_dynamic_addresses() {
         return Err(Failure::Usage("crash testing restarts fixed servers at fixed addresses: remove `members`, `addresses` and the faults of addresses from the plan".into()));
     }
     // A crash state must hold no write that the history lacks.

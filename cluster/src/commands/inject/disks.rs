@@ -4,7 +4,7 @@ use std::thread;
 use std::time::Duration;
 
 use paxosctl_engine::fault::{DiskDamage, FaultEffect, FaultSpec};
-use paxosctl_faults::internal::ServerFault;
+use paxosctl_faults::host::HostFault;
 
 use super::handle::ClusterHandle;
 use super::outcome::Outcome;
@@ -62,7 +62,7 @@ pub(super) fn require_disk_support(
 pub(super) fn await_crashes(
     session: &mut ClusterHandle,
     id: FaultId,
-    host_fault: ServerFault,
+    host_fault: HostFault,
     interrupt: &Interrupt,
     outcome: &mut Outcome,
 ) -> Result<(), Failure> {
@@ -90,7 +90,7 @@ pub(super) fn await_crashes(
     if !alive.is_empty() {
         let alive = alive.join(", ");
         outcome.note(match host_fault {
-            ServerFault::Io(_) => format!("{alive} did not exit; the errors last until the heal"),
+            HostFault::Io(_) => format!("{alive} did not exit; the errors last until the heal"),
             _ => format!(
                 "{alive} did not write to disk yet; the fault takes effect at the next write"
             ),

@@ -137,6 +137,8 @@ pub(super) fn plan(
             disk: None,
             balancer_port: None,
             server_port: None,
+            is_dynamic: false,
+            members: None,
         },
         system,
         traffic: traffic(from_tenths(span.end_tenths()), work, &messages),
@@ -146,7 +148,6 @@ pub(super) fn plan(
         prepare_for: Vec::new(),
         regression: None,
         faults_until: None,
-        topology: Default::default(),
         events: Default::default(),
         release: Default::default(),
         fail_fast: false,
@@ -235,7 +236,7 @@ fn default_workload(
     let client = system.description().map(|description| &description.client);
     let functions = workload.functions().iter();
     let functions = functions
-        .filter(|function| client.is_none_or(|client| client.supports_op(function.base())));
+        .filter(|function| client.is_none_or(|client| client.supports_op(function.recorded_as())));
     OpMix {
         keys: if workload.has_keys() { KEYS } else { 1 },
         zipf: None,

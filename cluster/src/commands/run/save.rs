@@ -68,8 +68,7 @@ pub(in crate::commands) fn save_project(dir: &RunDir, project: &Project) -> Resu
 /// # Errors
 /// The file cannot be written.
 pub(in crate::commands) fn save_resolved_plan(dir: &RunDir, plan: &Plan) -> Result<(), Failure> {
-    let resolved = serde_json::to_string_pretty(plan).expect("a plan is JSON");
-    dir.save(&dir.resolved_plan(), &resolved)
+    dir.save(&dir.resolved_plan(), &plan.to_json())
 }
 
 /// Replaces the plan of a run by one that refers to its project.

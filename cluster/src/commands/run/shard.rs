@@ -77,8 +77,7 @@ struct PlanFingerprint {
 
 /// The checksum of the plan's system description, without the directories that differ between checkouts.
 pub(in crate::commands) fn system_checksum(plan: &Plan) -> Option<u32> {
-    let system = paxosctl_engine::stored::plan::stored_system(plan);
-    let description = system.description()?;
+    let description = plan.system.description()?;
     let mut text = serde_json::to_string(description).ok()?;
     let current = std::env::current_dir().ok();
     for dir in [Some(&description.here), current.as_ref()]

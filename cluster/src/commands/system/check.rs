@@ -51,13 +51,13 @@ fn check_workloads(description: &Description) -> Result<(), Failure> {
     let Some(protocol) = ProtocolSpec::from_command(client).filter(|_| follows_plan) else {
         return Ok(());
     };
-    let missing = listed.iter().filter(|model| !model.has_client(protocol));
+    let missing = listed.iter().filter(|model| !protocol.supports(**model));
     let missing: Vec<&str> = missing.map(|model| model.as_str()).collect();
     // A description that lists no workloads allows all.
     if missing.is_empty() || *listed == Model::ALL {
         return Ok(());
     }
-    let supported = Model::describable().filter(|model| model.has_client(protocol));
+    let supported = Model::describable().filter(|model| protocol.supports(*model));
     let message = format!(
         "`speaks: {}` does not support the {} workload\n  = help: under `workloads`, list any of {}",
         protocol.name,

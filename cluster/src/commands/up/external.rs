@@ -39,7 +39,7 @@ pub(super) fn start(
         return Err(StartError::Missing(missing).into());
     }
     let (name, clusters) = (request.name.as_str(), &request.clusters);
-    if request.plan.topology.members.is_some() {
+    if request.plan.cluster.members.is_some() {
         return Err(Failure::Usage("`cluster.members` needs `paxosctl run`, because only a plan changes the members of an external system".into()));
     }
     let _lock = clusters.lock_waiting(name)?;

@@ -120,12 +120,9 @@ impl ViewModel {
         for node in &mut self.nodes {
             let own = rules.iter().filter(|rule| rule.node == node.name);
             let skews = own.filter_map(|rule| match rule.what {
-                HostFault::Clock {
-                    jump_us,
-                    rate_permille,
-                } => Some(match rate_permille {
-                    1000 => clock_offset(jump_us),
-                    rate => format!("× {}", ClockRate::decode(rate)),
+                HostFault::Clock { jump_us, rate } => Some(match rate {
+                    ClockRate::TRUE => clock_offset(jump_us),
+                    rate => format!("× {}", rate),
                 }),
                 _ => None,
             });

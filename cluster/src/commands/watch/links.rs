@@ -29,8 +29,8 @@ pub fn links<'a>(nodes: &[&'a NodeView], rules: &[Rule]) -> Vec<LinkView<'a>> {
 
 impl LinkView<'_> {
     fn apply_rule(&mut self, rule: &Rule) {
-        let is_for_all = rule.kinds.is_empty() && rule.types.is_empty();
-        let ports: Vec<String> = rule.ports().iter().map(ToString::to_string).collect();
+        let is_for_all = rule.selects_all();
+        let ports: Vec<String> = rule.ports.iter().map(ToString::to_string).collect();
         let mut label = match rule.what {
             LinkFault::Drop if !ports.is_empty() => "dropped".into(),
             LinkFault::Drop if !is_for_all => "some types dropped".into(),

@@ -9,7 +9,6 @@ use std::thread;
 use std::time::Duration;
 
 use paxosctl_engine::system::System;
-use paxosctl_faults::internal::ServerRule;
 use paxosctl_node::value::Command;
 use paxosctl_text::sanitize;
 use serde::Deserialize;
@@ -182,7 +181,7 @@ impl LiveCluster {
             .flat_map(|fault| fault.link_rules.clone())
             .collect();
         let server_rules = Vec::from_iter(faults.flat_map(|fault| fault.server_rules.clone()));
-        view.apply_host_faults(&ServerRule::host_rules(&server_rules));
+        view.apply_host_faults(&server_rules);
         Ok(())
     }
 }

@@ -209,7 +209,7 @@ impl FaultOwner {
         system: &mut SupervisedSystem,
         action: &Action,
     ) -> Result<Vec<NodeChange>, BackendError> {
-        let changes = system.backend().apply(action)?.changes;
+        let changes = system.backend().apply(action)?;
         self.track(&changes);
         Ok(changes)
     }
@@ -221,14 +221,13 @@ impl FaultOwner {
         category: FaultCategory,
     ) -> Result<Vec<NodeChange>, BackendError> {
         let faults = self.table.values();
-        let effect = if category == FaultCategory::Network {
+        if category == FaultCategory::Network {
             let rules = faults.flat_map(|fault| fault.link_rules.clone()).collect();
             system.backend().apply(&Action::Links { rules })
         } else {
             let rules = Vec::from_iter(faults.flat_map(|fault| fault.server_rules.clone()));
-            system.backend().set_server_rules(&rules)
-        };
-        Ok(effect?.changes)
+            system.backend().apply(&Action::Machine { rules })
+        }
     }
 
     fn now_us(&self) -> u64 {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use paxosctl_engine::name::{self, server_of};
 use paxosctl_engine::schedule::ClusterView;
-use paxosctl_faults::internal::ServerRule;
+use paxosctl_faults::host::HostFaultRule;
 use paxosctl_faults::link::Rule;
 use serde::{Deserialize, Serialize};
 
@@ -32,7 +32,7 @@ pub struct ManualFault {
     /// Such as `delay s1<->s2 by 150ms`.
     pub description: String,
     pub link_rules: Vec<Rule>,
-    pub server_rules: Vec<ServerRule>,
+    pub server_rules: Vec<HostFaultRule>,
     /// The nodes that the fault keeps down. As in a plan, a node starts when the last such fault is healed.
     pub down: BTreeSet<String>,
     pub paused: BTreeSet<String>,

@@ -1,6 +1,6 @@
 //! Applies disk fault rules: slow and failed syncs, a full disk and torn writes.
 
-pub mod fuse;
+mod fuse;
 
 use std::io;
 use std::path::Path;
@@ -10,9 +10,7 @@ use std::time::Duration;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::server_fault::ServerFault::{self, Host, Io};
-use super::server_fault::{IoFault, ServerRule};
-use super::{FilePattern, HostFault, HostFaults};
+use super::{FilePattern, HostFault, HostFaults, IoFault};
 use crate::hold::{Hold, RuleToken};
 
 /// errno values for an I/O error and a full device.
@@ -38,8 +36,8 @@ pub struct FaultHit {
 
 /// Callbacks for the effects of disk faults outside the disk.
 pub trait DiskHooks: Send + Sync {
-    /// Blocks the caller for this duration.
-    fn hold_up(&self, by: Duration);
+    /// Blocks the caller for the total of the hold, which shrinks when one of its rules is removed.
+    fn hold(&self, hold: Hold);
 
     /// Reports a failed sync of the file: its dirty data may be lost, although it can still be read.
     fn sync_failed(&self, _file: &str) {}
@@ -48,25 +46,10 @@ pub trait DiskHooks: Send + Sync {
     fn strike(&self, on_hit: FaultHit);
 }
 
-/// Hooks that end the delay of a sync early when its rule is removed.
-pub trait SyncHooks: DiskHooks {
-    /// Replaces [`DiskHooks::hold_up`].
-    fn hold(&self, hold: Hold);
-}
-
-/// Like [`ActiveDiskFaults::new`], for hooks that follow heals.
-pub fn disk_faults(seed: u64, hooks: Arc<dyn SyncHooks>) -> ActiveDiskFaults {
-    ActiveDiskFaults {
-        sync_hooks: Some(hooks.clone()),
-        ..ActiveDiskFaults::new(seed, hooks)
-    }
-}
-
 /// The active disk faults, shared between the disk's users and the code that installs rules.
 pub struct ActiveDiskFaults {
     state: Mutex<State>,
     hooks: Arc<dyn DiskHooks>,
-    sync_hooks: Option<Arc<dyn SyncHooks>>,
 }
 
 struct State {
@@ -78,7 +61,7 @@ struct State {
 struct DiskRule {
     id: String,
     files: Option<FilePattern>,
-    fault: ServerFault,
+    fault: HostFault,
     hits: u64,
     /// For a full-disk rule, the bytes that still fit.
     free_bytes: u64,
@@ -95,13 +78,13 @@ impl DiskRule {
 
     fn io_fault(&self) -> Option<IoFault> {
         match self.fault {
-            Io(fault) => Some(fault),
+            HostFault::Io(fault) => Some(fault),
             _ => None,
         }
     }
 
     fn fills_disk(&self) -> bool {
-        matches!(self.fault, Host(HostFault::Full { .. }))
+        matches!(self.fault, HostFault::Full { .. })
     }
 }
 
@@ -116,20 +99,15 @@ impl ActiveDiskFaults {
                 rng: ChaCha8Rng::seed_from_u64(seed),
             }),
             hooks,
-            sync_hooks: None,
         }
     }
 
     /// Installs the disk rules of `table`; a rule that was already in force keeps its state. Returns the totals of
     /// the removed rules that hit more than once.
     pub fn set(&self, table: &HostFaults) -> Vec<FaultHit> {
-        self.set_rules(table.generation, &ServerRule::from_host_rules(&table.rules))
-    }
-
-    fn set_rules(&self, generation: u64, rules: &[ServerRule]) -> Vec<FaultHit> {
         let mut state = self.lock();
         let mut before = std::mem::take(&mut state.rules);
-        for rule in rules.iter().filter(|rule| rule.what.is_disk_fault()) {
+        for rule in table.rules.iter().filter(|rule| rule.what.is_disk_fault()) {
             let same = |known: &DiskRule| known.id == rule.id && known.fault == rule.what;
             let known = before.iter().position(same);
             let existing = known.map(|at| before.remove(at));
@@ -139,7 +117,7 @@ impl ActiveDiskFaults {
                 fault: rule.what,
                 hits: 0,
                 free_bytes: match rule.what {
-                    Host(HostFault::Full { after_bytes }) => after_bytes,
+                    HostFault::Full { after_bytes } => after_bytes,
                     _ => 0,
                 },
                 last_message: String::new(),
@@ -147,7 +125,7 @@ impl ActiveDiskFaults {
             }));
         }
         let ended = totals(state.generation, &before);
-        state.generation = generation;
+        state.generation = table.generation;
         ended
     }
 
@@ -167,7 +145,7 @@ impl ActiveDiskFaults {
     }
 
     /// Records a hit of a rule, and reports it if it is the first.
-    fn record_hit(&self, id: &str, fault: ServerFault, message: String, kills: bool) {
+    fn record_hit(&self, id: &str, fault: HostFault, message: String, kills: bool) {
         let mut state = self.lock();
         let generation = state.generation;
         let mut rules = state.rules.iter_mut();
@@ -207,19 +185,19 @@ impl ActiveDiskFaults {
         let State { rules, rng, .. } = &mut *state;
         for rule in rules.iter_mut().filter(|rule| applies(rule)) {
             match rule.fault {
-                Io(IoFault::Hang) => {
+                HostFault::Io(IoFault::Hang) => {
                     hold.add_share(&rule.token, HANG_TIME);
                     hits.push((rule.id.clone(), rule.fault, "a sync hung".to_owned()));
                 }
-                Host(HostFault::FailSync) if rule.hits == 0 => {
+                HostFault::FailSync if rule.hits == 0 => {
                     fails = true;
                     hits.push((rule.id.clone(), rule.fault, "a sync failed".to_owned()));
                 }
-                Host(HostFault::SlowSync {
+                HostFault::SlowSync {
                     by_us,
                     jitter_us,
                     probability,
-                }) if rng.random_bool(probability) => {
+                } if rng.random_bool(probability) => {
                     let min_us = by_us.saturating_sub(jitter_us);
                     let longer_us = rng.random_range(min_us..=by_us.saturating_add(jitter_us));
                     hold.add_share(&rule.token, Duration::from_micros(longer_us));
@@ -241,10 +219,8 @@ impl ActiveDiskFaults {
     }
 
     fn wait(&self, hold: Hold) {
-        match &self.sync_hooks {
-            _ if hold.total().is_zero() => {}
-            Some(hooks) => hooks.hold(hold),
-            None => self.hooks.hold_up(hold.total()),
+        if !hold.total().is_zero() {
+            self.hooks.hold(hold);
         }
     }
 
@@ -295,13 +271,13 @@ impl ActiveDiskFaults {
         for rule in rules.iter_mut().filter(|rule| rule.applies_to(file)) {
             let bytes = match rule.fault {
                 // Omit at least two bytes: one missing byte would look like a corrupted byte.
-                Host(HostFault::TornAppend) if rule.hits == 0 && length > 2 && may_tear => {
+                HostFault::TornAppend if rule.hits == 0 && length > 2 && may_tear => {
                     rng.random_range(1..length - 1)
                 }
-                Host(HostFault::Full { .. }) if rule.free_bytes < new => {
+                HostFault::Full { .. } if rule.free_bytes < new => {
                     length - new + std::mem::take(&mut rule.free_bytes)
                 }
-                Host(HostFault::Full { .. }) => {
+                HostFault::Full { .. } => {
                     rule.free_bytes -= new;
                     continue;
                 }
@@ -342,7 +318,7 @@ impl ActiveDiskFaults {
 #[derive(Debug)]
 pub struct ShortWrite {
     rule: String,
-    fault: ServerFault,
+    fault: HostFault,
     /// Number of bytes written.
     pub bytes: u64,
 }
@@ -350,7 +326,7 @@ pub struct ShortWrite {
 impl ShortWrite {
     /// Whether the process is killed after the write.
     pub fn kills(&self) -> bool {
-        self.fault == Host(HostFault::TornAppend)
+        self.fault == HostFault::TornAppend
     }
 }
 

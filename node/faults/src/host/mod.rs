@@ -3,18 +3,17 @@
 //! The types mirror the file in the server's directory, which paxosctl writes and the server loads at startup and on
 //! request.
 
-pub(crate) mod disk_faults;
+mod disk_faults;
 mod file_glob;
 mod flip;
 mod power;
 mod rate;
-pub(crate) mod server_fault;
 
 pub use disk_faults::{ActiveDiskFaults, DiskHooks, FaultHit, ShortWrite};
 pub use file_glob::FilePattern;
 pub use flip::{Flip, Flipped, LogRegion, flip, written_bytes};
 pub use power::{LostData, MAX_WRITEBACK_DELAY, UnsyncedPolicy};
-pub use rate::{ClockRate, permille};
+pub use rate::ClockRate;
 
 use std::time::Duration;
 
@@ -26,8 +25,6 @@ pub const MAX_SYNC_DELAY: Duration = Duration::from_secs(60);
 /// The furthest that a clock may jump: 100 years of 365 days.
 pub const FURTHEST_JUMP: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 const MAX_JUMP_US: u64 = FURTHEST_JUMP.as_micros() as u64;
-/// The allowed clock rates, in thousandths of real time.
-pub const RATES_PERMILLE: std::ops::RangeInclusive<u32> = 10..=100_000;
 
 /// The current disk and clock faults of one server. No rules means a healthy host.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -54,7 +51,7 @@ pub struct HostFaultRule {
     pub what: HostFault,
 }
 
-/// A disk or clock fault. Times are in microseconds.
+/// A fault that is in force on a server for as long as its rule is. Times are in microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the text of each variant names its fields")]
@@ -72,27 +69,67 @@ pub enum HostFault {
     Full { after_bytes: u64 },
     /// The next write to the log is torn: part of it is written, and then the process is killed.
     TornAppend,
-    /// The clock is off by `jump_us` at once, and runs at so many thousandths of the true speed, or at a finer
-    /// [`ClockRate`].
+    /// The clock is off by `jump_us` at once, and runs at `rate`.
     Clock {
         jump_us: i64,
-        #[serde(with = "permille")]
-        rate_permille: u32,
+        #[serde(rename = "rate_permille")]
+        rate: ClockRate,
     },
+    /// Needs the FUSE file system.
+    Io(IoFault),
+    /// Needs the name server of the virtual network.
+    Address(AddressFault),
+}
+
+/// A fault of a disk's reads or writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum IoFault {
+    /// Reads of file data fail with `EIO`.
+    ReadError,
+    /// Writes fail with `EIO`, and store nothing.
+    WriteError {
+        /// The affected writes, in millionths.
+        probability_ppm: u32,
+    },
+    /// Writes and syncs block until the rule is removed.
+    Hang,
+}
+
+/// A fault of a server's address, or of the lookups of its names by other nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AddressFault {
+    /// The server is killed, and has another address from its next start on.
+    Change,
+    /// Its names do not exist.
+    FailedLookup,
+    /// Its names resolve to its previous address.
+    StaleLookup,
 }
 
 impl HostFault {
-    /// Whether a hit terminates the process.
+    /// Whether a hit may terminate the process.
     pub fn is_fatal(self) -> bool {
-        matches!(
-            self,
-            HostFault::FailSync | HostFault::Full { .. } | HostFault::TornAppend
-        )
+        match self {
+            HostFault::FailSync | HostFault::Full { .. } | HostFault::TornAppend => true,
+            HostFault::SlowSync { .. } | HostFault::Clock { .. } => false,
+            HostFault::Io(fault) => fault != IoFault::Hang,
+            HostFault::Address(fault) => fault == AddressFault::Change,
+        }
     }
 
     /// Whether the fault ends after its first hit.
     pub fn is_one_shot(self) -> bool {
-        matches!(self, HostFault::FailSync | HostFault::TornAppend)
+        matches!(
+            self,
+            HostFault::FailSync | HostFault::TornAppend | HostFault::Address(AddressFault::Change)
+        )
+    }
+
+    /// Whether the fault acts on the server's disk.
+    pub fn is_disk_fault(self) -> bool {
+        !matches!(self, HostFault::Clock { .. } | HostFault::Address(_))
     }
 }
 
@@ -129,15 +166,14 @@ pub enum HostFaultsError {
     )]
     TooFar { at: usize, id: String, jump_us: i64 },
     #[error(
-        "rule {at} (`{id}`) of the host fault table has a clock rate of {rate_permille} ‰; it must \
-         be from {} to {} ‰",
-        RATES_PERMILLE.start(),
-        RATES_PERMILLE.end()
+        "rule {at} (`{id}`) of the host fault table has a clock rate of {rate}; it must be from {} to {}",
+        ClockRate::ALLOWED.start(),
+        ClockRate::ALLOWED.end()
     )]
     Rate {
         at: usize,
         id: String,
-        rate_permille: u32,
+        rate: ClockRate,
     },
 }
 
@@ -176,24 +212,19 @@ fn check_rule(at: usize, rule: &HostFaultRule) -> Result<(), HostFaultsError> {
                 return Err(HostFaultsError::TooSlow { at, id, longest_us });
             }
         }
-        HostFault::Clock {
-            jump_us,
-            rate_permille,
-        } => {
+        HostFault::Clock { jump_us, rate } => {
             if jump_us.unsigned_abs() > MAX_JUMP_US {
                 return Err(HostFaultsError::TooFar { at, id, jump_us });
             }
-            let (slowest, fastest) = RATES_PERMILLE.into_inner();
-            let rate = ClockRate::decode(rate_permille);
-            if !(ClockRate::decode(slowest)..=ClockRate::decode(fastest)).contains(&rate) {
-                return Err(HostFaultsError::Rate {
-                    at,
-                    id,
-                    rate_permille: rate.millionths() / 1000,
-                });
+            if !ClockRate::ALLOWED.contains(&rate) {
+                return Err(HostFaultsError::Rate { at, id, rate });
             }
         }
-        HostFault::FailSync | HostFault::Full { .. } | HostFault::TornAppend => {}
+        HostFault::FailSync
+        | HostFault::Full { .. }
+        | HostFault::TornAppend
+        | HostFault::Io(_)
+        | HostFault::Address(_) => {}
     }
     Ok(())
 }
@@ -218,7 +249,7 @@ mod tests {
     fn a_table_has_this_form_in_its_file() {
         let table = table(HostFault::Clock {
             jump_us: -30_000_000,
-            rate_permille: 1000,
+            rate: ClockRate::TRUE,
         });
         let text = r#"{"generation":3,"rules":[{"id":"f1","node":"s2","what":{"clock":{"jump_us":-30000000,"rate_permille":1000}}}]}"#;
         assert_eq!(serde_json::to_string(&table).unwrap(), text);
@@ -235,9 +266,9 @@ mod tests {
             jitter_us: 1,
             probability,
         };
-        let clock = |jump_us, rate_permille| HostFault::Clock {
+        let clock = |jump_us, permille: u32| HostFault::Clock {
             jump_us,
-            rate_permille,
+            rate: ClockRate::from_millionths(permille * 1000),
         };
         for valid in [
             slow(MAX_SYNC_DELAY.as_micros() as u64 - 1, 1.0),

@@ -7,7 +7,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-use super::{LinkFault, LinkRules, MessageKind, PacketPorts, PortRange, Rule, Side};
+use super::{LinkFault, LinkRules, MessageKind, PacketPorts, Rule, Side};
 use crate::hold::{Hold, RuleToken};
 
 /// Maximum number of copies of one message, however many rules duplicate it.
@@ -77,8 +77,6 @@ pub struct Links {
     table: LinkRules,
     /// For each rule of the table, the index of its counter.
     counter_of: Vec<usize>,
-    /// For each rule of the table, the ports that it is limited to.
-    ports_of: Vec<Vec<PortRange>>,
     /// For each rule of the table, the token that keeps its holds in force.
     token_of: Vec<RuleToken>,
     /// The holds of the copies of the latest verdict.
@@ -100,7 +98,6 @@ impl Links {
         Links {
             table: LinkRules::default(),
             counter_of: Vec::new(),
-            ports_of: Vec::new(),
             token_of: Vec::new(),
             holds: Vec::new(),
             counters: Vec::new(),
@@ -135,7 +132,6 @@ impl Links {
         (self.spared).retain(|[id, ..]| counters.iter().any(|counter| counter.rule == *id));
         self.busy_until
             .retain(|[id, ..], _| known.contains_key(id.as_str()));
-        self.ports_of = table.rules.iter().map(Rule::ports).collect();
         let mut tokens: Vec<_> = self
             .table
             .rules
@@ -176,16 +172,19 @@ impl Links {
     /// apply in table order: a drop overrides everything, delays add up, and a duplicate multiplies the existing
     /// copies.
     pub fn pass(&mut self, side: Side, from: &str, to: &str, kind: MessageKind) -> Verdict {
-        let matches_kind = |rule: &Rule, _: &[PortRange]| {
-            rule.types.is_empty() && (rule.kinds.is_empty() || rule.kinds.contains(&kind))
+        let matches_kind = |rule: &Rule| {
+            rule.types.is_empty()
+                && rule.ports.is_empty()
+                && (rule.kinds.is_empty() || rule.kinds.contains(&kind))
         };
         self.decide(side, from, to, matches_kind)
     }
 
     /// Like [`Links::pass`], for a message with a system-defined type.
     pub fn pass_typed(&mut self, side: Side, from: &str, to: &str, kind: &str) -> Verdict {
-        let matches_kind = |rule: &Rule, _: &[PortRange]| {
+        let matches_kind = |rule: &Rule| {
             rule.kinds.is_empty()
+                && rule.ports.is_empty()
                 && (rule.types.is_empty() || rule.types.iter().any(|known| known == kind))
         };
         self.decide(side, from, to, matches_kind)
@@ -193,11 +192,11 @@ impl Links {
 
     /// Like [`Links::pass`], for a packet between unnamed nodes.
     pub(super) fn pass_packet(&mut self, side: Side, ports: PacketPorts) -> Verdict {
-        self.decide(side, "", "", |rule, ranges| {
+        self.decide(side, "", "", |rule| {
             // The rules for packets name no kinds, so any will do.
             (rule.kinds.is_empty() || rule.kinds.contains(&MessageKind::Session))
-                && rule.types.len() == ranges.len()
-                && ports.is_selected_by(ranges)
+                && rule.types.is_empty()
+                && ports.is_selected_by(&rule.ports)
         })
     }
 
@@ -229,7 +228,7 @@ impl Links {
             };
             if verdict.copies().is_empty()
                 || !matches(rule, Side::Send, from, to)
-                || !ports.is_selected_by(&self.ports_of[at])
+                || !ports.is_selected_by(&rule.ports)
             {
                 continue;
             }
@@ -303,7 +302,7 @@ impl Links {
         for (at, rule) in self.table.rules.iter().enumerate() {
             if rule.what != fault
                 || !matches(rule, Side::Send, from, to)
-                || !ports.is_selected_by(&self.ports_of[at])
+                || !ports.is_selected_by(&rule.ports)
             {
                 continue;
             }
@@ -322,7 +321,7 @@ impl Links {
         side: Side,
         from: &str,
         to: &str,
-        matches_kind: impl Fn(&Rule, &[PortRange]) -> bool,
+        matches_kind: impl Fn(&Rule) -> bool,
     ) -> Verdict {
         self.holds.clear();
         if self.is_healthy() {
@@ -336,7 +335,7 @@ impl Links {
                     rule.what,
                     LinkFault::Refuse | LinkFault::Reset | LinkFault::Bandwidth { .. }
                 )
-                && matches_kind(rule, &self.ports_of[at])
+                && matches_kind(rule)
                 && self.rng.random::<f64>() < rule.probability
             {
                 if rule.what == LinkFault::Drop {

@@ -1,20 +1,16 @@
 //! Link rules that apply only to some TCP and UDP ports.
-//!
-//! [`Rule`] is a released struct whose fields are all public, so it cannot gain a field. A port is therefore stored as a
-//! message type of a packet network: `port:2380` in [`Rule::types`].
 
 use std::fmt;
 use std::str::FromStr;
 
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::Rule;
 
-/// Prefix of the entries of [`Rule::types`] that are port ranges.
-const TYPE_PREFIX: &str = "port:";
-
 /// An inclusive range of TCP and UDP ports, written `2380`, `7000..7010` or `7000-7010`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
 pub struct PortRange {
     first: u16,
     last: u16,
@@ -66,6 +62,20 @@ impl FromStr for PortRange {
     }
 }
 
+impl TryFrom<String> for PortRange {
+    type Error = PortRangeError;
+
+    fn try_from(text: String) -> Result<PortRange, PortRangeError> {
+        text.parse()
+    }
+}
+
+impl From<PortRange> for String {
+    fn from(range: PortRange) -> String {
+        range.to_string()
+    }
+}
+
 impl fmt::Display for PortRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.first == self.last {
@@ -105,17 +115,8 @@ impl Rule {
     /// Limits the rule to packets on these ports. Only a packet network supports this.
     #[must_use]
     pub fn with_ports(mut self, ranges: impl IntoIterator<Item = PortRange>) -> Rule {
-        let ranges = ranges.into_iter();
-        (self.types).extend(ranges.map(|range| format!("{TYPE_PREFIX}{range}")));
+        self.ports.extend(ranges);
         self
-    }
-
-    /// The ports that the rule is limited to; empty for a rule on the whole link.
-    pub fn ports(&self) -> Vec<PortRange> {
-        let types = self.types.iter();
-        types
-            .filter_map(|name| name.strip_prefix(TYPE_PREFIX)?.parse().ok())
-            .collect()
     }
 }
 
@@ -140,7 +141,7 @@ mod tests {
     fn rule_selects_packets_by_its_ports() {
         let ranges = [2380.into(), "7000..7010".parse().expect("a range")];
         let rule = Rule::new("f1", "s1", "s2", LinkFault::Drop).with_ports(ranges);
-        assert_eq!(rule.ports(), ranges);
+        assert_eq!(rule.ports, ranges);
         for (ports, is_selected) in [
             (PacketPorts::Listener(2380), true),
             (PacketPorts::Listener(2379), false),

@@ -40,10 +40,12 @@ pub struct Rule {
     /// The message kinds that the rule matches; empty for all.
     #[serde(default)]
     pub kinds: Vec<MessageKind>,
-    /// Like `kinds`, for messages with system-defined types, such as Maelstrom's. In a packet network it holds the
-    /// ports: see [`Rule::with_ports`].
+    /// Like `kinds`, for messages with system-defined types, such as Maelstrom's.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub types: Vec<String>,
+    /// The TCP and UDP ports that the rule is limited to; empty for the whole link. Only a packet network supports ports.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ports: Vec<super::PortRange>,
     /// The side at which the rule acts: the sender as the message leaves, or the receiver as it arrives.
     pub on: Side,
     /// Fraction of messages that are affected, from 0 to 1.
@@ -61,10 +63,16 @@ impl Rule {
             to: to.to_owned(),
             kinds: Vec::new(),
             types: Vec::new(),
+            ports: Vec::new(),
             on: Side::Send,
             probability: 1.0,
             what: fault,
         }
+    }
+
+    /// Whether the rule selects every message on its link.
+    pub fn selects_all(&self) -> bool {
+        self.kinds.is_empty() && self.types.is_empty() && self.ports.is_empty()
     }
 
     /// Whether the rule acts at this node.

@@ -139,6 +139,7 @@ mod tests {
             to: "*".into(),
             kinds: Vec::new(),
             types: Vec::new(),
+            ports: Vec::new(),
             on: Side::Send,
             probability,
             what: fault,

@@ -397,6 +397,7 @@ impl TestHistory {
                 to: to.to_string(),
                 kinds: Vec::new(),
                 types: Vec::new(),
+                ports: Vec::new(),
                 on: Side::Send,
                 probability: 1.0,
                 what: LinkFault::Drop,

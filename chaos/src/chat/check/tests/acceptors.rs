@@ -343,6 +343,7 @@ fn votes_with(incarnation: u64, formed: bool, barred: bool) -> TestHistory {
         let wipe = Action::Damage {
             nodes: vec!["s3".to_owned()],
             damage: DiskDamage::Wipe,
+            files: None,
             seed: 1,
         };
         let wiped = NodeChange::Wiped {

@@ -1,5 +1,6 @@
 //! Tests of disk and clock faults: whether they took effect, and what they excuse.
 
+use paxosctl_faults::host::ClockRate;
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::{Ballot, Slot};
 
@@ -28,9 +29,7 @@ fn with_host_fault(item: &str, meanwhile: impl Fn(&mut TestHistory, &str)) -> Te
     story.say("ann", "before");
     let spec = parse_spec(item);
     let planned = spec.to_string();
-    let FaultEffect::Machine(paxosctl_faults::internal::ServerFault::Host(host_fault)) =
-        spec.effect()
-    else {
+    let FaultEffect::Machine(host_fault) = spec.effect() else {
         panic!("{planned} is no trouble of a machine");
     };
     let rule = paxosctl_faults::host::HostFaultRule {
@@ -94,13 +93,14 @@ fn clock_set(
     generation: u64,
     before_us: i64,
     after_us: i64,
-    rate_permille: u32,
+    permille: u32,
 ) {
+    let rate = ClockRate::from_millionths(permille * 1000);
     let event = Event::ClockSet {
         generation,
         before_us,
         after_us,
-        rate_permille,
+        rate,
     };
     story.lines.push(node(story.now_us, "s3", event));
 }
@@ -252,6 +252,7 @@ fn damaged(names: &[&str]) -> TestHistory {
         damage: DiskDamage::FlipByte {
             place: LogRegion::End,
         },
+        files: None,
         seed: 1,
     };
     story.act(&id, FaultStep::Break, &planned, names, damage, changes);

@@ -58,6 +58,7 @@ fn wiped(names: &[&str]) -> TestHistory {
     let wipe = Action::Damage {
         nodes,
         damage: DiskDamage::Wipe,
+        files: None,
         seed: 1,
     };
     story.act(&fault, FaultStep::Break, "wipe", names, wipe, changes);
@@ -214,6 +215,7 @@ fn rolled_back(votes: bool) -> TestHistory {
     let roll_back = Action::Damage {
         nodes: vec![node_name.clone()],
         damage: DiskDamage::RollBack,
+        files: None,
         seed: 1,
     };
     let changes = vec![NodeChange::RolledBack { node: node_name }];

@@ -150,13 +150,13 @@ impl HistoryBuilder {
                 generation,
                 before_us,
                 after_us,
-                rate_permille,
+                rate,
             } => host_fault_record(history, node).clocks.push(ClockSet {
                 at_us,
                 generation,
                 before_us,
                 after_us,
-                rate_permille,
+                rate,
             }),
             Event::LogSetAside {
                 file, offset, what, ..

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use paxosctl_faults::ServerId;
-use paxosctl_faults::internal::disk_faults;
+use paxosctl_faults::host::ActiveDiskFaults;
 use paxosctl_node::host_faults::LocalHost;
 use paxosctl_node::planted;
 use paxosctl_node::server::{Registration, Server, ServerInit};
@@ -30,7 +30,7 @@ impl Simulation {
     ) -> Option<Box<ServerProcess>> {
         let disk = self.nodes[run.node].directory.log();
         let fault_log = Arc::new(DiskFaultLog::new(disk));
-        let faults = Arc::new(disk_faults(self.rng.random(), fault_log.clone()));
+        let faults = Arc::new(ActiveDiskFaults::new(self.rng.random(), fault_log.clone()));
         let mut machine = LocalHost::new(faults.clone());
         let name = self.nodes[run.node].name.clone();
         if let Some(table) = self.host_faults.table(&name) {

@@ -72,7 +72,7 @@ fn models() -> Vec<(Checker, &'static str, &'static str)> {
 fn name(checker: &Checker) -> &'static str {
     match checker {
         Checker::Linearizability(model) => model.as_str(),
-        Checker::Checks(workload, _) => workload.base().as_str(),
+        Checker::Checks(workload, _) => workload.as_str(),
     }
 }
 

@@ -1,7 +1,6 @@
 //! Lowers fault selectors: nodes, servers, links and partitions.
 
 use paxosctl_faults::host::HostFault;
-use paxosctl_faults::internal::ServerFault;
 
 use super::key_name;
 use crate::fault::{
@@ -34,7 +33,7 @@ impl Lowering {
         if self.names.has(&other)
             && matches!(
                 kind.default_effect(),
-                FaultEffect::Machine(ServerFault::Host(HostFault::Clock { .. }))
+                FaultEffect::Machine(HostFault::Clock { .. })
             )
         {
             self.errors.error_with_help(

@@ -8,7 +8,7 @@ fn run_growth(store: &mut Store, faults: &str) -> RunResult {
         "do: {learn: {run: learn, membership: learner}, vote: {run: vote, membership: promote}, ";
     let system = SYSTEM.replace("do: {", actions);
     let mut plan = parse(&system, &format!("faults: [{faults}]")).expect("a plan");
-    plan.topology.members = Some(1);
+    plan.cluster.members = Some(1);
     store.down.extend(plan.newcomers());
     store.absent.extend(plan.newcomers());
     store.run_plan(&plan)

@@ -55,7 +55,7 @@ impl Connections {
         let begins = |rule: &&Rule| rule.what == LinkFault::Reset && !old.rules.contains(rule);
         let is = |pattern: &str, host: usize| pattern == "*" || pattern == names[host];
         for rule in new.rules.iter().filter(begins) {
-            let ranges = rule.ports();
+            let ranges = rule.ports.clone();
             for (&[(a, _), (b, _)], connection) in &mut self.open {
                 if !PacketPorts::Listener(connection.listener).is_selected_by(&ranges) {
                     continue;

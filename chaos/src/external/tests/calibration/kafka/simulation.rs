@@ -214,7 +214,7 @@ impl Simulation {
     /// Completes the operation; a response goes through the same validation as in a run.
     fn respond(&mut self, client: &mut Client, open: &Open, response: Result<Json, &str>) {
         let request = open.operation.value.as_ref().expect("a value");
-        let record = |value| kafka::record(open.operation.function.base(), request, &value);
+        let record = |value| kafka::record(open.operation.function, request, &value);
         let (outcome, value, error) = match response {
             _ if open.times_out => (Outcome::Unknown, None, Some("timeout")),
             Ok(value) => (

@@ -1,0 +1,26 @@
+//! The part of a backend that starts client processes, and uses them in the final phase of a run.
+
+use std::time::Duration;
+
+use crate::workload::watch::LastAcks;
+
+pub trait ClientBackend {
+    /// The time at which an operation was submitted, if its client was still starting.
+    fn client_awaited_since(&self, id: u64) -> Option<Duration>;
+
+    /// The longest time that a client process has taken to become ready.
+    fn client_startup(&self) -> Duration;
+
+    /// Advances the final polls of the `watch` workload, and returns whether some stream still needs one. `is_late` says
+    /// whether their time limit has passed.
+    fn poll_watches(&mut self, acks: &LastAcks, is_late: bool) -> bool;
+
+    /// Lets the backend's own probe end with the next write that succeeds. Returns the time at which it ended, once it has.
+    fn release_probe(&mut self) -> Option<Duration>;
+
+    /// Advances the roll call after the run, and returns whether it goes on. `is_late` says whether its time limit has passed.
+    fn poll_roll_call(&mut self, is_late: bool) -> bool;
+
+    /// Whether the run must go on to see a server stay up after its exits by design. The system had until `deadline` to settle.
+    fn watches_exits(&self, settle: Duration, deadline: Duration) -> bool;
+}
