@@ -6,12 +6,13 @@
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
-use crate::history::{HistoryWriter, Line, Phase, micros};
+use crate::check::checker;
+use crate::external;
 use crate::plan::Plan;
-use crate::record::{AssertionStatus, Fact, Record};
 use crate::run::{self, Progress, RunOutcome};
+use crate::saved::history::{HistoryWriter, Line, Phase, micros};
+use crate::saved::record::{AssertionStatus, Fact, Record};
 use crate::under_test::Backend;
-use crate::{checker, external};
 
 /// The time in which the consequences of an exit or a failed assertion are still recorded.
 const GRACE: Duration = Duration::from_secs(1);

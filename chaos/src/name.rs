@@ -168,7 +168,7 @@ pub fn sort(names: &mut [String]) {
 
 /// Whether a name has the form of a server name: `s` and at most as many digits as a `u16` has. A longer number is
 /// taken as a student ID: `s1234567`.
-pub(crate) fn looks_like_server(name: &str) -> bool {
+pub fn looks_like_server(name: &str) -> bool {
     let longest = u16::MAX.to_string().len();
     name.strip_prefix('s')
         .is_some_and(|digits| digits.len() <= longest && is_number(digits))

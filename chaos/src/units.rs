@@ -575,7 +575,7 @@ fn edit_distance(left: &str, right: &str) -> usize {
 }
 
 /// Formats a duration in plan syntax: `1.5s`, `150ms`, `250us`.
-pub(crate) fn format_duration(duration: Duration) -> String {
+pub fn format_duration(duration: Duration) -> String {
     let micros = duration.as_micros();
     if micros == 0 {
         "0s".to_owned()

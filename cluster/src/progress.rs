@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
-use paxosctl_engine::history::{ActionLine, FaultStep, HEAL, Phase};
 use paxosctl_engine::name;
 use paxosctl_engine::run::Progress;
+use paxosctl_engine::saved::history::{ActionLine, FaultStep, HEAL, Phase};
 use paxosctl_engine::under_test::{
     NodeChange, describe_clock_change, describe_unsynced, format_file_list,
 };

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::{env, fs, thread};
 
-use paxosctl_engine::result::Verdict;
+use paxosctl_engine::saved::result::Verdict;
 use serde_json::Value;
 
 use crate::harness::{Kind, Need, Test, Tests, require};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use paxosctl_engine::history::Line;
+use paxosctl_engine::saved::history::Line;
 
 use crate::harness::{Need, ROLE_FLAG, require};
 use crate::support::Workdir;

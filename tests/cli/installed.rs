@@ -250,6 +250,7 @@ fn a_crate_includes_only_files_of_its_own() {
         "node/faults",
         "node",
         "chaos/judge",
+        "chaos/search",
         "chaos",
         "cluster/hosts",
         "",
@@ -267,6 +268,7 @@ fn a_crate_includes_only_files_of_its_own() {
         "node/src",
         "chaos/judge/src",
         "chaos/src",
+        "chaos/search/src",
         "cluster/hosts/src",
         "cluster/src",
     ] {

@@ -361,7 +361,7 @@ fn table_of_fault_kinds_is_up_to_date() {
 
 #[apply(fast!)]
 fn table_of_reasons_is_up_to_date() {
-    let table = paxosctl_engine::result::ReasonCode::manual_table();
+    let table = paxosctl_engine::saved::result::ReasonCode::manual_table();
     expect_table("docs/troubleshooting.md", "reasons", &table);
 }
 

@@ -62,17 +62,20 @@ fn assert_none(offences: &[String], rule: &str) {
 }
 
 /// Every crate, with the workspace crates that it may depend on.
-const CRATES: [(&str, &[&str]); 8] = [
+const CRATES: [(&str, &[&str]); 9] = [
     ("chaos/text", &[]),
     ("node/faults", &[]),
     ("node", &["faults"]),
     ("chaos/judge", &["text"]),
     ("chaos", &["text", "faults", "node", "judge"]),
+    ("chaos/search", &["text", "faults", "judge", "engine"]),
     ("cluster/sim", &[]),
     ("cluster/hosts", &["text", "faults", "sim"]),
     (
         "cluster",
-        &["text", "faults", "node", "judge", "engine", "hosts", "sim"],
+        &[
+            "text", "faults", "node", "judge", "engine", "search", "hosts", "sim",
+        ],
     ),
 ];
 
@@ -98,7 +101,9 @@ fn dependencies_point_one_way() {
         }
     }
     // The checkers may use `nix::time`, to measure how long a check took.
-    let mut chaos = [sources("chaos/src"), sources("chaos/judge/src")].concat();
+    let mut chaos = ["chaos/src", "chaos/judge/src", "chaos/search/src"]
+        .map(sources)
+        .concat();
     for (_, text) in &mut chaos {
         *text = text.replace("nix::time::", "");
     }
@@ -197,7 +202,7 @@ fn files_are_short() {
 #[apply(fast!)]
 fn suggested_commands_quote_their_paths() {
     let mut found = Vec::new();
-    for (name, text) in ["cluster/src", "chaos/src"]
+    for (name, text) in ["cluster/src", "chaos/src", "chaos/search/src"]
         .into_iter()
         .flat_map(without_tests)
     {
@@ -303,8 +308,8 @@ fn every_property_test_is_seeded() {
 }
 
 /// The modules of `chaos` in layer order: each may use only earlier modules.
-const MODULES: [&str; 28] = [
-    "check_spec",
+const MODULES: [&str; 26] = [
+    "spec",
     "rss",
     "wilson",
     "units",
@@ -319,7 +324,6 @@ const MODULES: [&str; 28] = [
     "under_test",
     "history",
     "result",
-    "explore",
     "report",
     "schedule",
     "run",
@@ -328,9 +332,8 @@ const MODULES: [&str; 28] = [
     "external",
     "checker",
     "fail_fast",
-    "shrink",
-    "explain",
     "bench",
+    "saved",
     "lib",
 ];
 
@@ -340,10 +343,10 @@ fn module_rank(module: &str) -> usize {
     rank.unwrap_or_else(|| panic!("{module} has no place in the order of modules"))
 }
 
-/// The sources below a directory, without tests and the codecs. A codec and its type refer to each other.
+/// The sources below a directory, without tests.
 fn without_tests(dir: &str) -> Vec<(String, String)> {
     let mut files = sources(dir);
-    files.retain(|(path, _)| !path.contains("tests") && !path.contains("/src/stored"));
+    files.retain(|(path, _)| !path.contains("tests"));
     // Cut off the inline test module, which comes last.
     for (_, text) in &mut files {
         text.truncate(text.find("#[cfg(test)]\nmod ").unwrap_or(text.len()));
@@ -351,10 +354,37 @@ fn without_tests(dir: &str) -> Vec<(String, String)> {
     files
 }
 
+/// The modules that a folder groups by subject, although they belong to different layers. The lints treat each as a
+/// top-level module.
+const GROUPED: [(&str, &str); 5] = [
+    ("saved", ""),
+    ("check", "spec"),
+    ("check", "checker"),
+    ("sandbox", ""),
+    ("net", ""),
+];
+
+/// The sources of a crate, with the paths that they would have without [`GROUPED`].
+fn ungrouped(dir: &str) -> Vec<(String, String)> {
+    let mut files = without_tests(dir);
+    for (path, text) in &mut files {
+        for (folder, module) in GROUPED {
+            if !path.ends_with(&format!("src/{folder}/mod.rs")) || path.contains("hosts/") {
+                *path = path.replace(&format!("src/{folder}/{module}"), &format!("src/{module}"));
+            }
+            *text = text.replace(
+                &format!("crate::{folder}::{module}"),
+                &format!("crate::{module}"),
+            );
+        }
+    }
+    files
+}
+
 #[apply(fast!)]
 fn chaos_modules_follow_the_layer_order() {
     let mut backwards = Vec::new();
-    for (path, text) in without_tests("chaos/src") {
+    for (path, text) in ungrouped("chaos/src") {
         let module = path
             .trim_start_matches("chaos/src/")
             .trim_end_matches(".rs");
@@ -376,14 +406,7 @@ fn chaos_modules_follow_the_layer_order() {
 fn module_dependencies(krate: &str) -> BTreeMap<String, BTreeSet<String>> {
     let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let dir = format!("{krate}/src/");
-    for (path, text) in without_tests(&dir) {
-        // These two folders only group modules by subject, across layers.
-        let path = path
-            .replace("hosts/src/sandbox/", "hosts/src/")
-            .replace("hosts/src/net/", "hosts/src/");
-        let text = text
-            .replace("crate::sandbox::", "crate::")
-            .replace("crate::net::", "crate::");
+    for (path, text) in ungrouped(&dir) {
         let path = path
             .trim_start_matches(&dir)
             .trim_end_matches(".rs")
@@ -436,7 +459,7 @@ fn no_crate_has_a_module_cycle() {
 fn only_one_module_refers_to_the_chat() {
     let mut general = without_tests("chaos/src");
     general.retain(|(path, _)| {
-        !path.contains("chaos/src/chat/") && !path.ends_with("chaos/src/checker.rs")
+        !path.contains("chaos/src/chat/") && !path.ends_with("chaos/src/check/checker.rs")
     });
     assert_none(
         &offences(&general, &["crate::chat", "chat::"]),

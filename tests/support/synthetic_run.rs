@@ -4,10 +4,10 @@
 use std::fs::{self, File};
 use std::path::PathBuf;
 
-use paxosctl_engine::history::{
+use paxosctl_engine::plan;
+use paxosctl_engine::saved::history::{
     ActionLine, FaultStep, HistoryWriter, Line, Phase, RunHeader, VERSION,
 };
-use paxosctl_engine::plan;
 use paxosctl_engine::under_test::{Action, LogSource, NodeChange};
 use paxosctl_faults::ServerId;
 use paxosctl_node::event::{Acceptance, Event};

@@ -12,9 +12,9 @@ use serde::Serialize;
 
 use super::store::SyntheticLoad;
 use crate::external::import::{self, Request};
-use crate::history::Line;
-use crate::result::Verdict;
 use crate::rss;
+use crate::saved::history::Line;
+use crate::saved::result::Verdict;
 use crate::system::Claim;
 use crate::workload::{Call, Model, OpKind, Outcome, Workload};
 
@@ -23,7 +23,6 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Cost of importing and checking one history.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct ClaimRun {
     pub workload: &'static str,
     /// `None` for a workload that tests a fixed guarantee regardless of the claim.

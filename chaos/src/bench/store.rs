@@ -6,7 +6,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
-use crate::history::{Line, Phase};
+use crate::saved::history::{Line, Phase};
 use crate::workload::{
     ACCOUNTS, Call, Model, OpGenerator, OpKind, OpMix, Operation, Outcome, Return,
 };

@@ -6,8 +6,8 @@ use super::check::ChatContext;
 use super::history::{AppliedMessage, Replica};
 use crate::check::ack_latency::latency;
 use crate::fnv::fnv1a;
-use crate::history::ProcessState;
-use crate::result::{ClientRow, ReplicaRow, TrafficSummary};
+use crate::saved::history::ProcessState;
+use crate::saved::result::{ClientRow, ReplicaRow, TrafficSummary};
 
 /// One row per server, in plan order.
 pub(crate) fn replicas(context: &ChatContext) -> Vec<ReplicaRow> {

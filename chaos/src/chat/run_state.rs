@@ -8,9 +8,9 @@ use paxosctl_node::ids::{Ballot, ClientId};
 use rustc_hash::FxHashMap;
 
 use super::history::LogEmitter;
-use crate::history::Line;
 use crate::plan::Plan;
 use crate::run::StateTracker;
+use crate::saved::history::Line;
 use crate::schedule::ClusterView;
 use crate::under_test::{NodeChange, Observation, Op, ReplicaLog};
 

@@ -7,13 +7,13 @@ use paxosctl_text::{sanitize, truncate};
 
 use super::check::ChatContext;
 use super::history::{ChatHistory, ServerEventKind, ServerRecord, Session};
-use crate::history::{Connectivity, in_range};
 use crate::report::Timeline;
 use crate::report::timeline::{
     Connection, Lane, LaneKind, LeaderTerm, OpColumns, OpOutcome, StepSeries, TimelineOp, bands,
     clamp_spans, marks,
 };
-use crate::result::{ReplicaRow, RunResult};
+use crate::saved::history::{Connectivity, in_range};
+use crate::saved::result::{ReplicaRow, RunResult};
 
 /// Collects all timed events of a run. `result` is the check result of the same history.
 pub fn timeline(context: &ChatContext, result: &RunResult) -> Timeline {

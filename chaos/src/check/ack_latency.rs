@@ -4,11 +4,11 @@ use paxosctl_judge::workloads::Amount;
 use paxosctl_text::time;
 
 use super::{CheckBase, Findings, OpenRequest};
-use crate::check_spec::{CheckSpec, Timing};
-use crate::history::micros;
+use crate::check::spec::{CheckSpec, Timing};
 use crate::plan::AckLatency;
-use crate::result::ReasonCode::NoTraffic;
-use crate::result::{CheckResult, Latency};
+use crate::saved::history::micros;
+use crate::saved::result::ReasonCode::NoTraffic;
+use crate::saved::result::{CheckResult, Latency};
 
 /// `sorted` holds all latencies from sending to acknowledgement, ascending.
 pub(crate) fn check(

@@ -4,8 +4,8 @@ use paxosctl_judge::workloads::Amount;
 use paxosctl_text::percent;
 
 use super::{CheckBase, Findings};
-use crate::result::CheckResult;
-use crate::result::ReasonCode::NoTraffic;
+use crate::saved::result::CheckResult;
+use crate::saved::result::ReasonCode::NoTraffic;
 
 /// `first_unacked` describes the first unacknowledged request.
 pub(crate) fn check(

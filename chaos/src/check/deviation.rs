@@ -10,10 +10,10 @@ use paxosctl_text::time;
 
 use super::CheckBase;
 use crate::fault::FaultEffect;
-use crate::history::{FaultStep, HEAL, Injection, Phase, micros};
 use crate::plan::{Fault, Plan, depends_on_order};
-use crate::record::{PlanStep, StepDelay};
-use crate::result::FaultRow;
+use crate::saved::history::{FaultStep, HEAL, Injection, Phase, micros};
+use crate::saved::record::{PlanStep, StepDelay};
+use crate::saved::result::FaultRow;
 
 const MIN_SHIFT_US: u64 = StepDelay::MIN.as_micros() as u64;
 /// A duration that changes by this much, and by a quarter, is not the planned one.

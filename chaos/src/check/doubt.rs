@@ -4,8 +4,8 @@
 //! covers. [`apply`] combines the doubts, and its result does not depend on their order. docs/design/exemptions.md lists the sources.
 
 use super::{CheckBase, deviation, starvation};
-use crate::check_spec::Subject;
-use crate::result::{CheckResult, Outcome, ReasonCode, RunResult, ViolationKind};
+use crate::check::spec::Subject;
+use crate::saved::result::{CheckResult, Outcome, ReasonCode, RunResult, ViolationKind};
 use crate::under_test::ExitStatus;
 
 /// A reason to distrust the result of one check.

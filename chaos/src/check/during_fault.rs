@@ -3,8 +3,8 @@
 use paxosctl_text::count;
 
 use super::{CheckBase, Findings};
-use crate::history::{Injection, IntervalIndex};
-use crate::result::{CheckResult, ReasonCode, Violation};
+use crate::saved::history::{Injection, IntervalIndex};
+use crate::saved::result::{CheckResult, ReasonCode, Violation};
 
 /// Calls `happened` for every request made while one of the `faults` faults was certainly in force, to see whether a
 /// forbidden outcome occurred before the heal began. Requests already in flight when the fault took effect are exempt.

@@ -6,8 +6,8 @@ use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::Amount;
 use paxosctl_text::sanitize;
 
-use crate::history::{Injection, IntervalIndex};
-use crate::result::{Damage, OperationRow};
+use crate::saved::history::{Injection, IntervalIndex};
+use crate::saved::result::{Damage, OperationRow};
 
 /// What a check's violations have touched so far.
 pub(crate) struct Extent<'c> {

@@ -14,8 +14,8 @@ use super::fault_impact::{
     hit_only_idle_links, is_port_fault, killed_only_starting, why_ineffective,
 };
 use super::{CheckBase, FaultImpact, Findings, deviation};
-use crate::history::Injection;
-use crate::result::{CheckResult, ReasonCode};
+use crate::saved::history::Injection;
+use crate::saved::result::{CheckResult, ReasonCode};
 
 /// Among this many generated link faults, at least one is expected to hit a message.
 const MIN_LINK_FAULTS_FOR_HIT: u64 = 4;

@@ -6,9 +6,9 @@ use paxosctl_faults::link::{LinkFault, Rule};
 use paxosctl_text::{count, sanitize};
 
 use super::CheckBase;
-use crate::history::{ActionLine, Injection, IntervalIndex};
 use crate::name::server_of;
-use crate::result::{FaultRow, LinkRow};
+use crate::saved::history::{ActionLine, Injection, IntervalIndex};
+use crate::saved::result::{FaultRow, LinkRow};
 use crate::under_test::{
     Action, LinkHits, NodeChange, describe_clock_change, describe_unsynced, format_file_list,
 };

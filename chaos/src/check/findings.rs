@@ -7,7 +7,7 @@ use paxosctl_judge::workloads::{self, Amount};
 use super::CheckBase;
 use super::extent::{Extent, faults_between};
 use super::starvation;
-use crate::result::{CheckResult, Conclusion, Outcome, ReasonCode, Violation};
+use crate::saved::result::{CheckResult, Conclusion, Outcome, ReasonCode, Violation};
 
 /// Number of reasons that the evidence of an inconclusive check lists.
 const MAX_UNDECIDED: usize = 3;

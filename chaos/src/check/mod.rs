@@ -1,11 +1,13 @@
 //! Checks common to all systems: properties that need only the run record and the clients' response times, and the
-//! derivation of the verdict.
+//! derivation of the verdict. [`spec`] declares every check, and [`checker`] is the entry point, which adds the checks of
+//! the run's system.
 //!
 //! docs/chat.md and docs/checks.md define the promises P1 to P9 that they cite.
 
 mod ack_gaps;
 pub(crate) mod ack_latency;
 pub(crate) mod acked_share;
+pub mod checker;
 pub(crate) mod deviation;
 pub(crate) mod doubt;
 pub(crate) mod during_fault;
@@ -16,13 +18,15 @@ mod findings;
 pub(crate) mod nodes_alive;
 pub(crate) mod other_ports;
 pub(crate) mod outages;
-pub(crate) mod presuppositions;
+pub mod presuppositions;
 mod recovery;
 mod restart_readiness;
 mod simulation;
+pub mod spec;
 #[cfg(test)]
 mod starting_tests;
 mod starvation;
+mod target;
 mod time_limits;
 pub(crate) mod traffic;
 mod unavailability_windows;
@@ -32,15 +36,16 @@ pub(crate) use ack_gaps::{AckGaps, Gap, OpenRequest};
 pub(crate) use doubt::Doubt;
 pub(crate) use fault_impact::{FaultImpact, packets_hit, rows as fault_rows};
 pub(crate) use findings::Findings;
+pub use target::target_check;
 pub(crate) use unavailability_windows::windows;
 pub(crate) use verdict::{STORAGE, decide_verdict, empty_result};
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::history::{Connectivity, Injection, RunRecord};
 use crate::plan::{Fault, Plan};
-use crate::record::Circumstances;
+use crate::saved::history::{Connectivity, Injection, RunRecord};
+use crate::saved::record::Circumstances;
 
 /// System-independent facts about a run, computed before its checks.
 pub struct CheckBase<'a> {

@@ -3,8 +3,8 @@
 use paxosctl_text::{count, sanitize};
 
 use super::{CheckBase, Findings};
-use crate::history::output_index::starts_stack_trace;
-use crate::result::{CheckResult, ReasonCode, Violation, ViolationKind};
+use crate::saved::history::output_index::starts_stack_trace;
+use crate::saved::result::{CheckResult, ReasonCode, Violation, ViolationKind};
 use crate::under_test::reports_fault;
 
 /// Number of a dead process's last output lines that are quoted in the violation.

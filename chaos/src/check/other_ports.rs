@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use paxosctl_text::{count, sanitize};
 
-use crate::record::{Fact, Record};
+use crate::saved::record::{Fact, Record};
 
 /// Number of ports that an explanation lists.
 const MAX_LISTED: usize = 6;

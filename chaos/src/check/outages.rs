@@ -12,9 +12,9 @@ use paxosctl_text::{time, timestamp};
 
 use super::fault_impact::rules;
 use super::{CheckBase, Findings, Gap};
-use crate::history::{Injection, Phase, micros};
 use crate::plan::{Plan, probe};
-use crate::result::{CheckResult, FaultRow, OutageBounds, ReasonCode, Violation};
+use crate::saved::history::{Injection, Phase, micros};
+use crate::saved::result::{CheckResult, FaultRow, OutageBounds, ReasonCode, Violation};
 
 /// A plan's limit on outages.
 #[derive(Debug, Clone, Copy)]

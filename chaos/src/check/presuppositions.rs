@@ -5,12 +5,12 @@
 
 use paxosctl_text::sanitize;
 
-use crate::check_spec::{CheckSpec, Subject};
+use crate::check::spec::{CheckSpec, Subject};
 use crate::fault::FaultEffect;
 use crate::plan::{AckLatency, Expect, Fault, Plan, TrafficAction, probe, unsafe_action};
 
 /// Removes the expectations of all checks but this one, and their entries in `expect.violated`.
-pub(crate) fn retain_only(plan: &mut Plan, check: &str) {
+pub fn retain_only(plan: &mut Plan, check: &str) {
     let had_probe = probe::is_active(plan);
     let old = std::mem::take(&mut plan.expect);
     let is_kept =
@@ -118,7 +118,7 @@ fn has_expected_read(plan: &Plan) -> bool {
 }
 
 /// Whether the plan expects the value of a read, or a statistic of its operations. Fewer or retimed operations would change those.
-pub(crate) fn presupposes_traffic(plan: &Plan) -> bool {
+pub fn presupposes_traffic(plan: &Plan) -> bool {
     let expect = &plan.expect;
     expect
         .acked

@@ -1,7 +1,7 @@
 //! Measures how the plan's own traffic resumed after a heal.
 
 use super::CheckBase;
-use crate::history::Injection;
+use crate::saved::history::Injection;
 
 /// Allowance for the pacing of a load, when two recoveries are compared.
 const RECOVERY_MARGIN_US: u64 = 500_000;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::CheckBase;
-use crate::history::Injection;
 use crate::name::server_of;
+use crate::saved::history::Injection;
 use crate::under_test::NodeChange;
 
 /// Readiness of the servers that an injection took down, after their restart.

@@ -10,11 +10,11 @@ use super::doubt::{self, Doubt};
 use super::starvation::STARVED_SHARE;
 use super::time_limits::time_limit;
 use super::verdict::decide_verdict;
-use crate::check_spec::Timing;
-use crate::history::RunRecord;
+use crate::check::spec::Timing;
 use crate::plan::Plan;
-use crate::result::ReasonCode::{ReplayDiverged, SimulationLimit};
-use crate::result::{CheckResult, Conclusion, RunResult, Simulation};
+use crate::saved::history::RunRecord;
+use crate::saved::result::ReasonCode::{ReplayDiverged, SimulationLimit};
+use crate::saved::result::{CheckResult, Conclusion, RunResult, Simulation};
 
 impl RunResult {
     /// Adds the supervisor's findings, and recomputes the verdict.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::external::{check::judge, read};
 use crate::plan;
 use crate::report::TerminalStyle;
-use crate::result::{FaultRow, Outcome, RunResult, Verdict};
+use crate::saved::result::{FaultRow, Outcome, RunResult, Verdict};
 
 /// A run of ten seconds in which a load writes and reads all the time, s3 is killed at 1 s and started at 2 s. `more`
 /// holds the lines of other faults and of s3's readiness.

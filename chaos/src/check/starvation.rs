@@ -10,11 +10,11 @@ use paxosctl_text::time;
 
 use super::time_limits::time_limit;
 use super::{CheckBase, Doubt};
-use crate::check_spec::{CheckSpec, Timing};
-use crate::history::{Phase, micros};
-use crate::record::CpuWait;
-use crate::result::ReasonCode::Starved;
-use crate::result::{CheckResult, InconclusiveCause, MachineDelays, Outcome, RunResult};
+use crate::check::spec::{CheckSpec, Timing};
+use crate::saved::history::{Phase, micros};
+use crate::saved::record::CpuWait;
+use crate::saved::result::ReasonCode::Starved;
+use crate::saved::result::{CheckResult, InconclusiveCause, MachineDelays, Outcome, RunResult};
 
 /// The share of a period that must be lost to excuse a missed limit. Reports show the delay from this share on.
 pub(super) const STARVED_SHARE: f64 = 0.1;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::check_spec::{CheckSpec, Timing};
+use crate::check::spec::{CheckSpec, Timing};
 use crate::plan::Plan;
 use crate::system::Claim;
 

@@ -16,8 +16,8 @@ use paxosctl_text::{count, timestamp};
 
 use super::{CheckBase, Findings, Gap, OpenRequest, outages};
 use crate::fault::FaultEffect;
-use crate::history::Injection;
-use crate::result::{CheckResult, ReasonCode};
+use crate::saved::history::Injection;
+use crate::saved::result::{CheckResult, ReasonCode};
 
 /// A fault injected before this time counts as present from the start.
 const FROM_THE_START_US: u64 = 1_000_000;

@@ -2,8 +2,8 @@
 //! exceeded what a cluster must survive.
 
 use super::{CheckBase, Gap};
-use crate::history::{Injection, IntervalIndex};
-use crate::result::WindowRow;
+use crate::saved::history::{Injection, IntervalIndex};
+use crate::saved::result::WindowRow;
 
 /// Maximum number of windows reported; a run with more has worse problems.
 const MAX_WINDOWS: usize = 1_000;

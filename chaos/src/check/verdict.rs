@@ -5,10 +5,10 @@ use paxosctl_text::{count, time};
 use super::CheckBase;
 use super::doubt::{self, Doubt};
 use super::extent::faults_between;
-use crate::check_spec::Tag;
-use crate::history::{HistoryEnding, Phase, RunRecord};
+use crate::check::spec::Tag;
 use crate::plan::{Expect, Plan};
-use crate::result::{
+use crate::saved::history::{HistoryEnding, Phase, RunRecord};
+use crate::saved::result::{
     CheckResult, Conclusion, InconclusiveCause, Outcome, Reason, ReasonCode, RunResult, Verdict,
 };
 

@@ -3,9 +3,9 @@
 use std::collections::HashSet;
 
 use super::{check, read};
-use crate::history::{HistoryWriter, Line, Phase};
 use crate::plan::Plan;
-use crate::result::RunResult;
+use crate::saved::history::{HistoryWriter, Line, Phase};
+use crate::saved::result::RunResult;
 use crate::workload::{Call, OpKind, Operation, Return, Workload};
 
 /// First process of the operations whose responses are withheld.

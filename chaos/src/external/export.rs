@@ -8,8 +8,8 @@ use paxosctl_judge::workloads::{NEVER, OpKind, Operation, kafka};
 use serde_json::{Value as Json, json};
 
 use super::history::OpHistory;
-use crate::history::IntMap;
-use crate::history::export::{
+use crate::saved::history::IntMap;
+use crate::saved::history::export::{
     Format, Function as Name, Kind, Line, LineNumberer, Process, TimedEvent, Value, action, blank,
     died, merge_by_time,
 };

@@ -6,8 +6,10 @@ use std::ops::Deref;
 use paxosctl_judge::workloads::{FinalReads, History, NEVER, Operation};
 
 use crate::check::OpenRequest;
-use crate::history::{Connectivity, HistoryEnding, Phase, ProcessState, RunRecord, VoterSet};
-use crate::record::{Circumstances, Record};
+use crate::saved::history::{
+    Connectivity, HistoryEnding, Phase, ProcessState, RunRecord, VoterSet,
+};
+use crate::saved::record::{Circumstances, Record};
 use crate::system::Layout;
 use crate::under_test::{LinkHits, MessageCounts};
 

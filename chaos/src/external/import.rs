@@ -9,17 +9,16 @@ use paxosctl_judge::workloads::{self, Imported, NEVER};
 
 use super::check::{Context, judge_operations};
 use super::{OpHistory, timeline};
-use crate::history::{HistoryEnding, Phase, RunHeader, RunRecord, VERSION};
 use crate::plan::{Plan, parse};
 use crate::report::Timeline;
-use crate::result::{RunResult, Verdict};
+use crate::saved::history::{HistoryEnding, Phase, RunHeader, RunRecord, VERSION};
+use crate::saved::result::{RunResult, Verdict};
 use crate::system::Claim;
 use crate::under_test::RecordedMode;
 use crate::workload::{JepsenWorkload, Model, Workload};
 
 /// Options for [`check`].
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Request {
     pub workload: Workload,
     pub claim: Claim,
@@ -53,7 +52,6 @@ impl Request {
 
 /// The result of [`check`].
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct CheckedHistory {
     pub result: RunResult,
     /// `None` unless requested.

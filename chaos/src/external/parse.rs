@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 
-use crate::history::{self, Cursor, Line, NameInterner};
+use crate::saved::history::{self, Cursor, Line, NameInterner};
 use crate::workload::interner::{ValueId, Values};
 use crate::workload::{Call, OpKind, Outcome, Return};
 

@@ -7,7 +7,7 @@ use paxosctl_judge::workloads::{History, NEVER, NO_SERVER, Operation, Process};
 
 use super::history::OpHistory;
 use super::parse::{Item, ParsedChunk};
-use crate::history::{
+use crate::saved::history::{
     self, HistoryError, HistorySink, IntMap, Line, RunHeader, RunRecord, malformed_line, push,
 };
 use crate::workload::Outcome;

@@ -8,14 +8,14 @@ use paxosctl_judge::workloads::{NEVER, OpKind, Operation};
 use paxosctl_text::sanitize;
 
 use super::check::Context;
-use crate::history::IntMap;
 use crate::plan::TrafficAction;
 use crate::report::Timeline;
 use crate::report::timeline::{
     Connection, Lane, LaneKind, LeaderTerm, MAX_TEXTS, OpColumns, OpOutcome, OpRows, TimelineOp,
     bands, clamp_spans, marks,
 };
-use crate::result::{OpDamage, RunResult};
+use crate::saved::history::IntMap;
+use crate::saved::result::{OpDamage, RunResult};
 use crate::workload::Outcome;
 use crate::workload::interner::ValueId;
 

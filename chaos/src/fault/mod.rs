@@ -15,7 +15,7 @@ mod help;
 mod mode_text;
 mod params;
 mod role_selector;
-pub(crate) mod search;
+pub mod search;
 mod selector;
 mod selector_parts;
 mod serialize;

@@ -95,7 +95,7 @@ impl RoleSelector {
         }
     }
 
-    pub(crate) fn is_one_server(&self) -> bool {
+    pub fn is_one_server(&self) -> bool {
         match self {
             RoleSelector::KeyLeader(_) | RoleSelector::KeyFollower(_) => true,
             RoleSelector::KeyFollowers(_) => false,

@@ -115,7 +115,7 @@ impl ParameterDraw<'_> {
 
 impl FaultKind {
     /// The kinds that exploration uses, in the order of the calibration.
-    pub(crate) fn explored() -> Vec<(&'static FaultKind, SearchProfile)> {
+    pub fn explored() -> Vec<(&'static FaultKind, SearchProfile)> {
         let kinds = KINDS.iter().filter_map(|kind| Some((*kind, kind.search?)));
         let mut kinds: Vec<_> = kinds.collect();
         kinds.order_by(|(_, profile)| profile.calibration_rank);
@@ -123,17 +123,17 @@ impl FaultKind {
     }
 }
 
-pub(crate) fn pick_by_weight<T: Clone>(rng: &mut ChaCha8Rng, choices: &[(T, u32)]) -> T {
+pub fn pick_by_weight<T: Clone>(rng: &mut ChaCha8Rng, choices: &[(T, u32)]) -> T {
     let picked = choices.choose_weighted(rng, |(_, weight)| *weight);
     picked.expect("some weight is positive").0.clone()
 }
 
 /// A value between the bounds whose logarithm is uniform, so that every order of magnitude is equally likely.
-pub(crate) fn log_uniform(rng: &mut ChaCha8Rng, low: f64, high: f64) -> f64 {
+pub fn log_uniform(rng: &mut ChaCha8Rng, low: f64, high: f64) -> f64 {
     low * (high / low).powf(rng.random())
 }
 
 /// Formats seconds as a positive duration.
-pub(crate) fn millis(seconds: f64) -> String {
+pub fn millis(seconds: f64) -> String {
     format!("{}ms", (seconds * 1000.0).round().max(1.0))
 }

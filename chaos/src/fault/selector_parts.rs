@@ -33,7 +33,7 @@ impl Selector {
     }
 
     /// Whether `trigger()` occurs anywhere in the selector.
-    pub(crate) fn uses_trigger(&self) -> bool {
+    pub fn uses_trigger(&self) -> bool {
         self.parts().contains(&NodeSelector::Trigger)
     }
 

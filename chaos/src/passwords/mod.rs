@@ -28,7 +28,6 @@ const MAX_ENCODED_BYTES: usize = 256;
 
 /// A set of passwords. Deliberately not printable.
 #[derive(Clone, Default)]
-#[non_exhaustive]
 pub struct Passwords {
     plain: BTreeSet<String>,
     patterns: Patterns,

@@ -72,7 +72,7 @@ pub struct AckLatency {
 pub(crate) const MAY_VIOLATE: &str = "may_violate";
 
 /// Every other key of `expect`.
-pub(crate) const EXPECTATIONS: [(&str, ExpectationType); 17] = {
+pub const EXPECTATIONS: [(&str, ExpectationType); 17] = {
     use ExpectationType::*;
     [
         ("agreement", True),
@@ -128,7 +128,7 @@ impl Expect {
 }
 
 /// The value type of an `expect` key, with the accessor of its field.
-pub(crate) enum ExpectationType {
+pub enum ExpectationType {
     /// Only `true`: the property is always checked.
     True,
     Time(Field<Option<Duration>>),

@@ -20,7 +20,7 @@ mod error;
 mod events;
 #[cfg(test)]
 mod example_tests;
-pub(crate) mod expect;
+pub mod expect;
 mod failpoint;
 mod files;
 mod growth;
@@ -72,7 +72,7 @@ pub use load::Load;
 #[cfg(test)]
 pub(crate) use lower::roles_tests;
 pub use node_names::FaultContext;
-pub(crate) use ordering::{depends_on_order, is_foreground_action, unsafe_action};
+pub use ordering::{depends_on_order, is_foreground_action, unsafe_action};
 pub(crate) use overrides::overrides;
 pub use path_suggestions::nearest;
 pub use project::{Project, is_repository, lint as checkout_lint};

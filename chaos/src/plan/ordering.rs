@@ -4,7 +4,7 @@ use super::{Fault, Plan};
 use crate::fault::FaultEffect;
 
 /// The fault's operator action, if it may be one step of a procedure, as a promotion is after the primary's death.
-pub(crate) fn unsafe_action(plan: &Plan, fault: &Fault) -> Option<String> {
+pub fn unsafe_action(plan: &Plan, fault: &Fault) -> Option<String> {
     let FaultEffect::Step(name) = fault.spec.effect() else {
         return None;
     };
@@ -18,7 +18,7 @@ pub(crate) fn unsafe_action(plan: &Plan, fault: &Fault) -> Option<String> {
 }
 
 /// Whether the fault is an operator action during which nothing is injected.
-pub(crate) fn is_foreground_action(plan: &Plan, fault: &Fault) -> bool {
+pub fn is_foreground_action(plan: &Plan, fault: &Fault) -> bool {
     let background = plan
         .system
         .description()
@@ -28,7 +28,7 @@ pub(crate) fn is_foreground_action(plan: &Plan, fault: &Fault) -> bool {
 }
 
 /// Whether a correct system may miss the plan's expectations if its steps run in another order.
-pub(crate) fn depends_on_order(plan: &Plan) -> bool {
+pub fn depends_on_order(plan: &Plan) -> bool {
     let mut faults = plan.faults.iter();
     plan.expects_reads()
         || !plan.expect.no_ack_during.is_empty()

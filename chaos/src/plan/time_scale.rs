@@ -16,7 +16,7 @@ pub(super) fn unscaled() -> f64 {
 
 impl Plan {
     /// The time at which the last of its traffic ends.
-    pub(crate) fn traffic_end(&self) -> Duration {
+    pub fn traffic_end(&self) -> Duration {
         let ends = self.traffic.iter().map(|traffic| traffic.ends());
         ends.max().unwrap_or_default()
     }

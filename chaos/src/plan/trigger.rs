@@ -99,7 +99,6 @@ pub struct Match {
 /// Something that a server does, and that a trigger can wait for.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Activity {
     /// It prints this text.
     Prints(String),
@@ -112,7 +111,6 @@ pub enum Activity {
 
 /// An operation on a matching file.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FileActivity {
     /// The key in a plan: `writes`, or one of [`FileActivity::EVENTS`].
     pub event: String,
@@ -136,7 +134,6 @@ impl FileActivity {
 
 /// An armed trigger, which a backend watches for.
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
 pub struct Watch {
     /// A server's name, or a role: `leader`, `follower` or `any`.
     pub server: String,
@@ -159,7 +156,7 @@ impl From<TriggerEvent> for Trigger {
 }
 
 impl Trigger {
-    pub(crate) fn activity(&self) -> Option<&Activity> {
+    pub fn activity(&self) -> Option<&Activity> {
         match &self.event {
             TriggerEvent::Match(wanted) => Some(&wanted.activity),
             _ => None,
@@ -177,7 +174,7 @@ impl Trigger {
     }
 
     /// The time before which the trigger is certainly not armed.
-    pub(crate) fn earliest_arming(&self) -> Duration {
+    pub fn earliest_arming(&self) -> Duration {
         match self.from {
             Some(Arming::Time(time)) => time,
             _ => Duration::ZERO,
@@ -185,7 +182,7 @@ impl Trigger {
     }
 
     /// The id of the fault that the trigger refers to.
-    pub(crate) fn awaited_fault(&self) -> Option<&String> {
+    pub fn awaited_fault(&self) -> Option<&String> {
         match (&self.event, &self.from) {
             (TriggerEvent::After(fault), _) | (_, Some(Arming::Fault(fault))) => Some(fault),
             _ => None,

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use paxosctl_judge::OrderBy;
 
 use super::text::{count, sanitize, truncate};
-use crate::check_spec::{CheckSpec, Timing};
+use crate::check::spec::{CheckSpec, Timing};
 use crate::plan::Plan;
-use crate::result::{CheckResult, Outcome, RunResult};
+use crate::saved::result::{CheckResult, Outcome, RunResult};
 
 /// GitHub's limit on annotations of one kind per step.
 const MAX_ANNOTATIONS: usize = 10;

@@ -5,7 +5,7 @@ use paxosctl_judge::linearizability::{LinearizedOp, OpSummary, ViolationWindow, 
 use super::document::{Blocks, plain_lines};
 use super::imported::ascii::render_ascii;
 use super::text::{count, timestamp};
-use crate::result::{OperationRow, Violation};
+use crate::saved::result::{OperationRow, Violation};
 use crate::workload::Outcome;
 
 /// Indeterminate operations beyond this rank are only counted. After an outage, each client has one.

@@ -6,12 +6,11 @@ use std::fmt::Write;
 
 use paxosctl_judge::OrderBy;
 
-use super::Exploration;
 use super::document::terminal::{TerminalStyle, TerminalWriter};
 use super::stacks::short_name;
 use super::table::{ReportTable, Tone, toned_cell};
 use super::text::{grouped, sanitize};
-use crate::result::{
+use crate::saved::result::{
     CodeCoverage, CodeOrigin, CodeSummary, FunctionCoverage, Reached, RunResult, UnitCoverage,
 };
 use crate::system::Release;
@@ -69,7 +68,7 @@ impl CodeSummary {
             .unwrap_or_default()
     }
 
-    pub(super) fn table(&self, max_units: usize) -> ReportTable {
+    pub fn table(&self, max_units: usize) -> ReportTable {
         let (shown, rest) = self.units.split_at(max_units.min(self.units.len()));
         let root = self.own_root();
         let named = shown.iter().map(|it| {
@@ -115,7 +114,7 @@ impl CodeSummary {
     }
 
     /// A labelled list of the program's own functions that never ran.
-    pub(super) fn gaps(&self) -> Option<(&'static str, String)> {
+    pub fn gaps(&self) -> Option<(&'static str, String)> {
         let [_, _, never, _] = sum(self.units.iter().filter(|it| it.is_own));
         let mut text =
             Vec::from_iter(self.never_reached.iter().map(|it| short_name(it))).join(", ");
@@ -131,11 +130,6 @@ impl CodeSummary {
 }
 
 impl CodeCoverage {
-    /// Enters the summary into the merged report of a search's shards.
-    pub fn summarize_in(&self, report: &mut Exploration) {
-        report.code_coverage = self.summary();
-    }
-
     /// `None` if no function is known.
     pub fn summary(&self) -> Option<CodeSummary> {
         let (mut units, mut never) = (Vec::new(), Vec::new());

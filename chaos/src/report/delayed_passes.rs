@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::text::{count, sanitize};
-use crate::result::RunResult;
+use crate::saved::result::RunResult;
 
 /// The passing runs that have a [`RunResult::longest_delay`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

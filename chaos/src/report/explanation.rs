@@ -7,7 +7,7 @@ use super::document::{Blocks, Verbosity};
 use super::key_events;
 use super::table::{ReportTable, TableCell, Tone};
 use super::text::{count, sanitize, timestamp, truncate};
-use crate::result::{ContrastEvent, Explanation, PointOfNoReturn, RunResult};
+use crate::saved::result::{ContrastEvent, Explanation, PointOfNoReturn, RunResult};
 
 const MAX_EVENT_CHARS: usize = 150;
 const MAX_SYMPTOMS: usize = 3;
@@ -138,7 +138,7 @@ impl RunResult {
 
     /// Adds the damage and an example of the violated checks, beginning with the check that was minimized; then the explanation
     /// and the key events.
-    pub(super) fn add_diagnosis(&self, out: &mut Blocks, verbosity: Verbosity) {
+    pub fn add_diagnosis(&self, out: &mut Blocks, verbosity: Verbosity) {
         let mut damages = self.damages();
         damages.sort_by_key(|(check, _)| {
             self.explanation

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::text::count;
-use crate::result::{FailureSignature, InconclusiveCause, Reason, RunResult, Verdict, mode_name};
+use crate::saved::result::{
+    FailureSignature, InconclusiveCause, Reason, RunResult, Verdict, mode_name,
+};
 
 /// The distinct failures seen so far in a series of runs.
 #[derive(Debug, Default)]
@@ -120,8 +122,8 @@ pub fn format_seeds(all: &[u64]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::result::{CheckResult, Outcome, Violation, ViolationKind};
-    use crate::stored::result::parse_reason;
+    use crate::saved::result::upgrade::parse_reason;
+    use crate::saved::result::{CheckResult, Outcome, Violation, ViolationKind};
     use crate::under_test::ExecutionMode;
 
     fn run(plan: &str, seed: u64, verdict: Verdict, reasons: &[&str]) -> RunResult {

@@ -7,7 +7,7 @@ use super::ascii_timeline::render_timeline;
 use super::notes::{changed_timing, remedies};
 use super::phrases;
 use super::text::{count, sanitize};
-use crate::result::{
+use crate::saved::result::{
     CheckResult, Outcome, Reason, RunResult, Verdict, Violation, check_title, mode_name,
 };
 
@@ -34,7 +34,7 @@ impl RunResult {
 }
 
 /// Renders one `<testsuites>` document.
-pub(super) fn document(suites: &[Suite]) -> String {
+pub fn document(suites: &[Suite]) -> String {
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites");
     CaseCounts::sum(suites.iter().map(|suite| suite.counts)).write(&mut xml, "paxosctl");
     for suite in suites {
@@ -77,7 +77,7 @@ impl CaseCounts {
 }
 
 /// Builder of a `<testsuite>`. Each case is opened, and then closed with its result.
-pub(super) struct Suite {
+pub struct Suite {
     name: String,
     counts: CaseCounts,
     properties: Vec<(&'static str, String)>,

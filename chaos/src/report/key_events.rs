@@ -14,7 +14,7 @@ use super::table::{injection_label, targets};
 use super::text::{count, fit, grouped, sanitize, timestamp};
 use super::timeline::{Lane, Timeline};
 use crate::name::server_of;
-use crate::result::{CheckResult, Damage, FaultRow, KeyEvent, KeyEventKind, RunResult};
+use crate::saved::result::{CheckResult, Damage, FaultRow, KeyEvent, KeyEventKind, RunResult};
 
 /// The numbers of log lines, and of injections, leaders and exits each: in full, and in the short form.
 const LOG_LINES: (usize, usize) = (12, 6);
@@ -354,7 +354,7 @@ pub(super) fn title(result: &RunResult) -> String {
 }
 
 /// Adds the major events.
-pub(super) fn add_to(out: &mut Blocks, result: &RunResult) {
+pub fn add_to(out: &mut Blocks, result: &RunResult) {
     let events = Vec::from_iter(
         result
             .key_events

@@ -1,4 +1,4 @@
-//! The report formats of a result. Those of a run are methods of [`RunResult`](crate::result::RunResult).
+//! The report formats of a result. Those of a run are methods of [`RunResult`](crate::saved::result::RunResult).
 //!
 //! Text from nodes and clients is never markup: the writers in [`document`] escape it, as do JUnit and the page of a run.
 
@@ -6,15 +6,14 @@ mod annotations;
 mod ascii_timeline;
 mod code_coverage;
 mod delayed_passes;
-mod document;
+pub mod document;
 mod explanation;
-mod exploration;
 mod group_failures;
-mod html;
+pub mod html;
 mod imported;
-mod junit;
-mod key_events;
-pub(crate) mod logs;
+pub mod junit;
+pub mod key_events;
+pub mod logs;
 mod nemesis;
 mod notes;
 mod phrases;
@@ -24,24 +23,20 @@ mod run_list;
 mod run_summary;
 mod schema;
 mod series;
-mod stacks;
-mod table;
+pub mod stacks;
+pub mod table;
 #[cfg(test)]
 mod tests;
-mod text;
+pub mod text;
 pub(crate) mod timeline;
 
-pub use crate::explore::summary::{
-    CheckCoverage, Confirmation, Ending, Exploration, Finding, KindCoverage, KindStatus, Origin,
-    RunCounts, TriggerCounts,
-};
 pub use annotations::{Annotation, workflow_commands};
 pub use delayed_passes::DelayedPasses;
 pub use group_failures::{FailureGroups, describe_repeats, format_seeds};
 pub(crate) use html::escaped;
 pub use html::{DRAWING, HtmlCell, HtmlTables, STYLE, Section, html_index, html_of_tables};
 pub use imported::transactions::TransactionsReport;
-pub use run::verdict_line;
+pub use run::{pretty_json, verdict_line};
 
 pub use imported::{HistoryReport, Render};
 

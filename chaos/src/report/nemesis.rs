@@ -9,8 +9,8 @@ use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::NemesisOp;
 
 use super::text::truncate;
-use crate::history::HEAL;
-use crate::result::{Damage, Reason, RunResult};
+use crate::saved::history::HEAL;
+use crate::saved::result::{Damage, Reason, RunResult};
 
 /// Length limit in characters for a name from the file.
 const MAX_NAME_CHARS: usize = 60;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::text::{count, sanitize, time, timestamp};
 use crate::plan::shell_path;
-use crate::result::{
+use crate::saved::result::{
     CheckResult, ErrorRow, ReasonCode, RunResult, Verdict, ViolationKind, WriteStall,
 };
 use crate::under_test::ExecutionMode;

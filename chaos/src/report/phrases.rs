@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use paxosctl_judge::OrderBy;
 
 use super::text::{count, sanitize, time, timestamp};
-use crate::result::{Latency, MessageCounts, RunResult, Verdict, Violation, WindowRow};
+use crate::saved::result::{Latency, MessageCounts, RunResult, Verdict, Violation, WindowRow};
 use crate::under_test::ExecutionMode;
 
 /// `quickstart · seed 7 · 3 servers · 22 acknowledged · 4 faults · 12.21 s`, in pieces.

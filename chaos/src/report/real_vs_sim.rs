@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::result::{RunResult, Verdict};
+use crate::saved::result::{RunResult, Verdict};
 use crate::under_test::ExecutionMode;
 
 /// The verdicts of one plan in both execution modes.

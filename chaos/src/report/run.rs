@@ -14,15 +14,15 @@ use super::notes::shrink_command;
 use super::table::{self, ReportTable, Tone};
 use super::text::count;
 use super::{key_events, phrases, run_summary, stacks};
-use crate::check_spec::Tag;
+use crate::check::spec::Tag;
 use crate::plan::shell_path;
-use crate::result::{
+use crate::saved::result::{
     CheckResult, Explanation, Outcome, Reason, RunResult, SCHEMA_VERSION, Verdict, Violation,
     titled,
 };
 
 /// Indented JSON, with a line feed at the end.
-pub(super) fn pretty_json(document: &impl Serialize) -> String {
+pub fn pretty_json(document: &impl Serialize) -> String {
     let text = serde_json::to_string_pretty(document);
     text.expect("all keys are strings") + "\n"
 }
@@ -33,7 +33,7 @@ impl RunResult {
         pretty_json(self)
     }
 
-    /// The results of several runs as one document, in the form of [`RunResults`](crate::result::RunResults).
+    /// The results of several runs as one document, in the form of [`RunResults`](crate::saved::result::RunResults).
     pub fn json_of_all<'a>(results: impl IntoIterator<Item = &'a RunResult>) -> String {
         #[derive(Serialize)]
         struct Document<'a> {

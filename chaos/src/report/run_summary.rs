@@ -7,8 +7,8 @@ use super::document::{Blocks, Verbosity};
 use super::notes::notes;
 use super::phrases;
 use super::text::grouped;
-use crate::result::{CheckResult, Loss, Outcome, Reason, RunResult, Verdict, Violation};
-use crate::stored::operation_error::{self, ErrorKind};
+use crate::saved::history::operation_error::{self, ErrorKind};
+use crate::saved::result::{CheckResult, Loss, Outcome, Reason, RunResult, Verdict, Violation};
 
 /// The check that reports a modified history.
 const HISTORY: &str = "history";

@@ -18,7 +18,7 @@ mod tests {
     use super::RESULT_SCHEMA;
     use crate::chat::check::support::TestHistory;
 
-    use crate::result::{RunResult, RunResults};
+    use crate::saved::result::{RunResult, RunResults};
 
     fn derived() -> String {
         // Describe the serialized form, in which every field that is always written is required.

@@ -8,7 +8,7 @@ use super::document::{Blocks, plain_lines};
 use super::junit::{Suite, document};
 use super::table::{ReportTable, Tone};
 use super::text::{count, sanitize};
-use crate::result::Verdict;
+use crate::saved::result::Verdict;
 
 /// Failed runs that are listed for each plan.
 const MAX_LISTED: usize = 50;

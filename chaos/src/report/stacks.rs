@@ -5,7 +5,7 @@ use std::borrow::Borrow;
 use super::document::Verbosity;
 use super::table::{ReportTable, Tone, toned_cell};
 use super::text::{count, timestamp};
-use crate::result::{SourceLocation, Stack};
+use crate::saved::result::{SourceLocation, Stack};
 
 /// The most stacks, and frames of each, in a brief and in a full report.
 const BRIEF_LIMITS: (usize, usize) = (1, 5);
@@ -41,7 +41,7 @@ pub(super) fn short_name(function: &str) -> String {
 }
 
 impl SourceLocation {
-    pub(crate) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         match self.position() {
             position if position.is_empty() => short_name(&self.function),
             position => format!("{} at {position}", short_name(&self.function)),
@@ -84,7 +84,7 @@ impl Stack {
     }
 }
 
-pub(super) fn table(stacks: &[impl Borrow<Stack>], verbosity: Verbosity) -> ReportTable {
+pub fn table(stacks: &[impl Borrow<Stack>], verbosity: Verbosity) -> ReportTable {
     let mut rows = Vec::new();
     let (max_stacks, max_frames) = match verbosity {
         Verbosity::Brief => BRIEF_LIMITS,

@@ -4,13 +4,13 @@ use serde::Serialize;
 
 use super::document::Verbosity;
 use super::text::{count, sanitize, time, timestamp};
-use crate::result::{
+use crate::saved::result::{
     CheckResult, ClientRow, ErrorRow, FaultRow, MemberRow, Outcome, ReplicaRow, RunResult, titled,
 };
 
 /// One table.
 #[derive(Debug, Serialize)]
-pub(crate) struct ReportTable {
+pub struct ReportTable {
     pub title: &'static str,
     pub header: Vec<&'static str>,
     /// Indexes of the numeric, right-aligned columns.
@@ -22,7 +22,7 @@ pub(crate) struct ReportTable {
 
 /// One cell. The text has no control characters.
 #[derive(Debug, Serialize)]
-pub(crate) struct TableCell {
+pub struct TableCell {
     pub text: String,
     pub tone: Tone,
 }
@@ -30,7 +30,7 @@ pub(crate) struct TableCell {
 /// The semantic colour of a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Tone {
+pub enum Tone {
     Plain,
     Good,
     Doubt,

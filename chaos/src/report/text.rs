@@ -1,6 +1,6 @@
 //! Text helpers that all report formats share.
 
-pub(crate) use paxosctl_text::{count, grouped, lines, time, timestamp};
+pub use paxosctl_text::{count, grouped, lines, time, timestamp};
 pub use paxosctl_text::{escape_ci_commands, sanitize, truncate};
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 

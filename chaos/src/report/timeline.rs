@@ -10,9 +10,9 @@ use paxosctl_judge::OrderBy;
 use serde::Serialize;
 
 use super::text::{sanitize, truncate};
-use crate::history::{Death, FaultSpan, Phase, ProcessStates};
-use crate::record::Uptime;
-use crate::result::{OpDamage, RunResult};
+use crate::saved::history::{Death, FaultSpan, Phase, ProcessStates};
+use crate::saved::record::Uptime;
+use crate::saved::result::{OpDamage, RunResult};
 
 /// Message texts are included only up to this many messages, to limit the page size.
 pub(crate) const MAX_TEXTS: usize = 5_000;

@@ -6,9 +6,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::{Run, Task};
-use crate::history::micros;
 use crate::plan::TrafficAction;
-use crate::record::{PlanStep, StepDelay};
+use crate::saved::history::micros;
+use crate::saved::record::{PlanStep, StepDelay};
 use crate::workload::{Call, OpKind, Operation, Return};
 
 /// The scripted operations so far. The id of each is its index in the traffic.

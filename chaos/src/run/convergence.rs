@@ -13,7 +13,7 @@ use paxosctl_judge::workloads::{
 };
 use serde_json::Value as Json;
 
-use crate::check_spec::{CheckSpec, Subject, Timing};
+use crate::check::spec::{CheckSpec, Subject, Timing};
 use crate::plan::Plan;
 use crate::schedule;
 use crate::system::Claim;

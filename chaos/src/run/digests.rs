@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use super::{Progress, Run, RunAbort, SHORT_TICK, TimeLimit};
-use crate::history::micros;
-use crate::record::{Digests, NO_REPLICA, ShardDigests};
+use crate::saved::history::micros;
+use crate::saved::record::{Digests, NO_REPLICA, ShardDigests};
 use crate::system::DigestProbe;
 use crate::workload::Model;
 

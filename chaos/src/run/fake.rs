@@ -14,8 +14,8 @@ use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::value::{Command, Value};
 
 use crate::fault::{LogRegion, UnsyncedPolicy};
-use crate::history::micros;
 use crate::plan::Plan;
+use crate::saved::history::micros;
 use crate::under_test::{
     Action, Backend, BackendError, Delivery, Flipped, JobId, JobTable, LeaderStatus, LogSource,
     LostData, NodeChange, Observation, Op, ProbeBackend, ReplicaLog, ServerDisks, ServerQuery,

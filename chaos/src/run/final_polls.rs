@@ -7,7 +7,7 @@ use paxosctl_faults::link::LinkFault;
 
 use super::{Progress, Run, RunAbort, TICK, TimeLimit};
 use crate::fault::FaultEffect;
-use crate::history::Line;
+use crate::saved::history::Line;
 use crate::workload::watch::LastAcks;
 use crate::workload::{Model, OpKind, Outcome};
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use super::{Progress, QUIET_PERIOD, Run, RunAbort, TimeLimit};
 use crate::fault::SystemClass;
-use crate::history::{Line, Phase, micros};
+use crate::saved::history::{Line, Phase, micros};
 use crate::system::Claim;
 use crate::under_test::Op;
 use crate::workload::Model;

@@ -30,12 +30,12 @@ mod triggers;
 
 use std::time::Duration;
 
-use crate::history::{self, Line, Phase, RunHeader, micros};
 use crate::plan::shell_path;
 pub use crate::plan::shell_quote;
 use crate::plan::{Plan, depends_on_order};
-use crate::record::{Circumstances, Digests, StepDelay};
-use crate::result::RunResult;
+use crate::saved::history::{self, Line, Phase, RunHeader, micros};
+use crate::saved::record::{Circumstances, Digests, StepDelay};
+use crate::saved::result::RunResult;
 use crate::schedule;
 use crate::under_test::{Backend, BackendError, Delivery, ExecutionMode, Observation, Op};
 use client_delays::ScriptProgress;

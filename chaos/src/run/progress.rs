@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::history::{ActionLine, Phase};
+use crate::saved::history::{ActionLine, Phase};
 
 /// An event for the live progress display.
 #[derive(Debug, Clone, Copy)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use paxosctl_node::event::Event;
 
 use super::{Progress, Run};
-use crate::history::{Line, micros};
+use crate::saved::history::{Line, micros};
 use crate::under_test::Observation;
 
 impl Run<'_> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use paxosctl_faults::ServerId;
 
-use crate::history::Line;
+use crate::saved::history::Line;
 use crate::schedule::ClusterView;
 use crate::under_test::{NodeChange, Observation, Op, ReplicaLog};
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{InjectionId, Run, RunAbort, SHORT_TICK};
-use crate::history::{FaultStep, Phase};
-use crate::record::{PlanStep, StepDelay};
+use crate::saved::history::{FaultStep, Phase};
+use crate::saved::record::{PlanStep, StepDelay};
 use crate::schedule;
 use crate::under_test::ExecutionMode;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::Run;
-use crate::history::micros;
-use crate::record::CpuWait;
+use crate::saved::history::micros;
+use crate::saved::record::CpuWait;
 
 /// A limit is extended once this share of its time was lost. It is below the share that excuses a violation, so that a
 /// system that hangs gets the whole limit and is accused.

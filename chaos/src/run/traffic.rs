@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Run, StateTracker, Task};
 use crate::plan::{Plan, TrafficAction};
-use crate::record::PlanStep;
+use crate::saved::record::PlanStep;
 use crate::schedule;
 use crate::under_test::Op;
 

@@ -8,7 +8,7 @@ use paxosctl_faults::ServerId;
 use super::assertion_matches::{AssertionMatches, Reached};
 use crate::name::server_of;
 use crate::plan::{Activity, Match, Trigger, TriggerEvent};
-use crate::record::{Fact, Record};
+use crate::saved::record::{Fact, Record};
 use crate::under_test::{NodeChange, Observation};
 
 /// The trigger events observed so far.

@@ -10,9 +10,9 @@ use super::{
     ClusterView, ResolvedTarget, TimelineStep, fault_steps, injection_rng, resolve_in, timeline,
 };
 use crate::fault::{FaultEffect, FaultSpec, NodeSelector};
-use crate::history::FaultStep;
 use crate::name;
 use crate::plan::{Burst, Fault, Plan, TrafficAction, is_foreground_action};
+use crate::saved::history::FaultStep;
 use crate::under_test::{ACTION_TIMEOUT, STOP_TIMEOUT, ServerQuery};
 
 /// A row with more than `MAX_LINKS` links shows only the first `SAMPLE_LINKS`: 50 servers have 2,450 links.

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 pub use dry_run::{DryRunRow, ForeseenStep, dry_run, foreseen_steps, link_names};
 pub use random::expand_random;
-pub(crate) use resolve::resolve_statically;
+pub use resolve::resolve_statically;
 pub use resolve::{ClusterView, Locator, ResolveError, ResolvedTarget, resolve, resolve_in};
 
 use paxosctl_judge::OrderBy;
@@ -25,8 +25,8 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
 use crate::fnv::fnv1a;
-use crate::history::FaultStep;
 use crate::plan::{Fault, Plan, TrafficAction};
+use crate::saved::history::FaultStep;
 
 /// Injection and heal times of a plan's faults.
 #[derive(Debug, Clone, PartialEq)]

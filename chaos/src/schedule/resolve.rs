@@ -106,7 +106,7 @@ pub fn resolve(
 }
 
 /// Like [`resolve_in`], without a running cluster: the first server of a group stands for its leader.
-pub(crate) fn resolve_statically(
+pub fn resolve_statically(
     spec: &FaultSpec,
     view: &ClusterView,
     layout: &Layout,

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 /// placeholders.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ClientAccess {
     pub user: Option<String>,
     pub password: Option<String>,
@@ -21,7 +20,6 @@ pub struct ClientAccess {
 /// TLS settings of clients. Paths are relative to the description.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ClientTls {
     /// PEM file with the certificate authorities to trust.
     pub ca: Option<String>,

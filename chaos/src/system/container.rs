@@ -87,6 +87,18 @@ impl MountSource {
     }
 }
 
+impl From<String> for MountSource {
+    fn from(text: String) -> MountSource {
+        MountSource::parse(&text)
+    }
+}
+
+impl From<MountSource> for String {
+    fn from(source: MountSource) -> String {
+        source.to_string()
+    }
+}
+
 impl fmt::Display for MountSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -36,7 +36,7 @@ pub enum EventSource {
 }
 
 impl EventSource {
-    pub(crate) fn from_key(key: &str) -> EventSource {
+    pub fn from_key(key: &str) -> EventSource {
         match key {
             "prints" => EventSource::Output,
             "reaches" => EventSource::Assertion,
@@ -46,7 +46,7 @@ impl EventSource {
     }
 
     /// The key in `when` and in `events`.
-    pub(crate) fn key(&self) -> &str {
+    pub fn key(&self) -> &str {
         match self {
             EventSource::Output => "prints",
             EventSource::File(key) => key,
@@ -55,7 +55,7 @@ impl EventSource {
         }
     }
 
-    pub(crate) fn is_file(&self) -> bool {
+    pub fn is_file(&self) -> bool {
         matches!(self, EventSource::File(_))
     }
 }

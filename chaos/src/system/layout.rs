@@ -8,7 +8,6 @@ pub const KEY_PLACEHOLDER: &str = "{key}";
 
 /// The servers of one role or one shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Group {
     /// `brokers`, or `data.2` for the second shard of `data`. Without roles: `servers`, `servers.2`.
     pub name: String,
@@ -33,7 +32,6 @@ impl Group {
 
 /// The structure of a cluster of a given size. The chat's layout is empty: its membership changes during a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Layout {
     /// One entry per role.
     pub roles: Vec<Group>,

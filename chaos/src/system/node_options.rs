@@ -13,7 +13,6 @@ use super::Command;
 /// Run-time settings of a server or a sidecar.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct NodeOptions {
     /// The Compose service that the node runs.
     pub service: Option<String>,
@@ -83,7 +82,6 @@ impl NodeOptions {
 /// An image that is looked up in the local Docker or Podman engine first, because the user builds it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct LocalImage {
     /// The names that it may have in an engine. These settings apply only while the first is the node's image.
     pub names: Vec<String>,
@@ -97,7 +95,6 @@ pub struct LocalImage {
 /// cluster is ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum RestartPolicy {
     No,
     Always,
@@ -149,7 +146,6 @@ impl fmt::Display for RestartPolicy {
 /// Timing of a health check, with the meaning that Docker gives these fields.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct HealthTiming {
     pub interval: Option<Duration>,
     pub timeout: Option<Duration>,
@@ -160,7 +156,6 @@ pub struct HealthTiming {
 
 /// A command that runs in a node's image. Its arguments and the values of its variables may contain placeholders.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Hook {
     pub run: Command,
     pub user: Option<String>,
@@ -182,7 +177,6 @@ impl Hook {
 
 /// A node's TCP port that is reachable on the machine's loopback interface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PublishedPort {
     /// The port on loopback. `None` means any free port.
     pub host: Option<u16>,

@@ -127,14 +127,14 @@ impl Operator {
     }
 
     /// Whether this action starts a server that is no member.
-    pub(crate) fn adds(&self, action: &str) -> bool {
+    pub fn adds(&self, action: &str) -> bool {
         self.membership(action)
             .and_then(Membership::rejoin)
             .is_some()
     }
 
     /// The name of the action that promotes a learner.
-    pub(crate) fn promote_action(&self) -> Option<&str> {
+    pub fn promote_action(&self) -> Option<&str> {
         let mut names = self.actions.keys().map(String::as_str);
         names.find(|name| self.membership(name) == Some(&Membership::Promote))
     }
@@ -166,7 +166,7 @@ impl Description {
 
     /// The reason that an action cannot work in a cluster of these `servers`, and its help. The servers for which `rejoins` holds
     /// are added again.
-    pub(crate) fn action_problem(
+    pub fn action_problem(
         &self,
         name: &str,
         servers: &[String],

@@ -19,7 +19,6 @@ pub(crate) const ALL_SERVERS: &str = "servers";
 /// A role, without its launch settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Role {
     pub name: String,
     /// The number of servers. Only a system without roles may leave it to the plan.
@@ -67,7 +66,6 @@ impl Role {
 /// Reason that a system cannot run with some number of servers.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}\n  = help: {help}")]
-#[non_exhaustive]
 pub struct SizeError {
     pub message: String,
     pub help: String,

@@ -29,7 +29,7 @@ impl Description {
 impl Survives {
     /// Whether this fault kind is claimed. The default is every group, without `power` if a power loss may discard
     /// acknowledged writes.
-    pub(crate) fn claims(&self, kind: &FaultKind, may_lose: bool) -> bool {
+    pub fn claims(&self, kind: &FaultKind, may_lose: bool) -> bool {
         let kind = if *kind == STALL { &PAUSE } else { kind };
         let group = kind.survives.and_then(|entry| entry.group);
         let is_named =

@@ -9,7 +9,7 @@ use paxosctl_node::value::Value;
 use serde::{Deserialize, Serialize};
 
 use super::NodeChange;
-use crate::record::Record;
+use crate::saved::record::Record;
 use crate::workload::{Call, Return};
 
 /// An event that the backend observed.

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// Asks for one server. Groups have the names that they have in the [`Layout`](crate::system::Layout).
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum ServerQuery {
     /// The leader of this replication group.
     Leader(String),

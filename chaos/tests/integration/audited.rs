@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use paxosctl_engine::chat::sim::{self, PlantedBug, SimBackend, SimOptions, SimStep};
 use paxosctl_engine::fault::FaultEffect;
-use paxosctl_engine::history::HistoryWriter;
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::{Outcome, RunResult};
+use paxosctl_engine::saved::history::HistoryWriter;
+use paxosctl_engine::saved::result::{Outcome, RunResult};
 use paxosctl_engine::schedule;
 use paxosctl_engine::under_test::{Action, Backend, Observation};
 use paxosctl_faults::ServerId;

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use paxosctl_engine::fault::{FaultEffect, Selector};
 use paxosctl_engine::fnv::fnv1a;
 use paxosctl_engine::plan::{Fault, Plan, TrafficAction};
-use paxosctl_engine::shrink::{Budget, Oracle, ShrinkAttempt, ShrinkResult, StopReason, shrink};
+use paxosctl_search::shrink::{Budget, Oracle, ShrinkAttempt, ShrinkResult, StopReason, shrink};
 use proptest::prelude::*;
 
 use crate::support::random_plans::plans;

@@ -2,9 +2,9 @@
 
 use paxosctl_engine::chat::sim::{PlantedBug, SimOptions, Tamper, run_and_check};
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::Outcome;
+use paxosctl_engine::saved::result::Outcome;
 use paxosctl_engine::schedule::expand_random;
-use paxosctl_engine::shrink::{Budget, StopReason, shrink};
+use paxosctl_search::shrink::{Budget, StopReason, shrink};
 
 use crate::support::read::read;
 

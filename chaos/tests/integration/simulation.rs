@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::chat::sim::{self, SimOptions};
-use paxosctl_engine::history::HistoryWriter;
 use paxosctl_engine::plan::{self, Plan};
-use paxosctl_engine::result::{RunResult, Verdict};
+use paxosctl_engine::saved::history::HistoryWriter;
+use paxosctl_engine::saved::result::{RunResult, Verdict};
 use paxosctl_engine::schedule;
 
 /// Every runnable plan in the repository.

@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use paxosctl_engine::record::UnmatchedAnswer;
+use paxosctl_engine::saved::record::UnmatchedAnswer;
 use serde::{Deserialize, Serialize};
 
 use crate::sync_util::lock;

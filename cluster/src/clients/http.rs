@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use paxosctl_engine::record::UnmatchedAnswer;
+use paxosctl_engine::saved::record::UnmatchedAnswer;
 use paxosctl_engine::system::ResponseMatchers;
 use serde_json::Value;
 

@@ -1,6 +1,6 @@
 //! `check`: checks a saved run again, including its servers' disks.
 
-use paxosctl_engine::result::RunResult;
+use paxosctl_engine::saved::result::RunResult;
 
 use super::check_run;
 use super::reporting::Reports;

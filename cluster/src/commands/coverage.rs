@@ -1,7 +1,7 @@
 //! `coverage`: shows, merges and exports saved code coverage.
 
 use paxosctl_engine::report::TerminalStyle;
-use paxosctl_engine::result::{CodeCoverage, FunctionCoverage, Reached};
+use paxosctl_engine::saved::result::{CodeCoverage, FunctionCoverage, Reached};
 
 use super::reporting::write;
 use crate::cli::CoverageArgs;

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 
-use paxosctl_engine::history::export::Format;
+use paxosctl_engine::saved::history::export::Format;
 use paxosctl_engine::system::System;
 
 use super::check_run;

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::report::{Annotation, Render, workflow_commands};
-use paxosctl_engine::result::RunResult;
+use paxosctl_engine::saved::result::RunResult;
 
 use super::event_format::count;
 use crate::exit::Failure;

@@ -4,9 +4,9 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use paxosctl_engine::external::crash::{Cut, check_recovery};
-use paxosctl_engine::history::Line;
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::Outcome as Judged;
+use paxosctl_engine::saved::history::Line;
+use paxosctl_engine::saved::result::Outcome as Judged;
 use paxosctl_engine::workload::{Operation, Outcome, Return};
 
 use super::RecordedRun;
@@ -108,8 +108,8 @@ mod tests {
     use std::path::Path;
     use std::sync::Arc;
 
-    use paxosctl_engine::history::RunHeader;
     use paxosctl_engine::plan::parse;
+    use paxosctl_engine::saved::history::RunHeader;
     use paxosctl_engine::workload::{Call, OpKind};
     use serde_json::{Value, json};
 
@@ -141,7 +141,7 @@ mod tests {
         let text = "version: 1\nsystem: sqlite\ncluster: {servers: 1}\n";
         let plan = parse(Path::new("a.yaml"), text).expect("a sound plan");
         let mut lines = vec![Line::Run(RunHeader {
-            version: paxosctl_engine::history::VERSION,
+            version: paxosctl_engine::saved::history::VERSION,
             plan: "a".into(),
             seed: 1,
             servers: vec!["s1".into()],

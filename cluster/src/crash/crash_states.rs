@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use paxosctl_engine::history::Line;
+use paxosctl_engine::saved::history::Line;
 use paxosctl_engine::workload::{Operation, Outcome};
 use paxosctl_hosts::{
     Condition, CrashChoice, DiskSnapshot, LostChange, OptionalLoss, Recording, Replay, Scenario,

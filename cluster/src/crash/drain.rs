@@ -4,7 +4,7 @@
 
 use std::collections::HashMap;
 
-use paxosctl_engine::history::Line;
+use paxosctl_engine::saved::history::Line;
 use paxosctl_engine::workload::{OpKind, Outcome, Return};
 
 use crate::backend::common::dequeue::is_empty_dequeue;

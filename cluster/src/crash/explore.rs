@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use paxosctl_engine::history::Line;
+use paxosctl_engine::saved::history::Line;
 use paxosctl_hosts::{Condition, DiskSnapshot, LostChange, Recording};
 use paxosctl_judge::OrderBy;
 

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use paxosctl_engine::history::Line;
 use paxosctl_engine::plan::{Cluster, DiskKind, Plan};
+use paxosctl_engine::saved::history::Line;
 use paxosctl_engine::system::{Claim, Description};
 use paxosctl_engine::workload::{Call, Model, OpKind, Operation, Outcome, Return};
 use paxosctl_hosts::{DiskSnapshot, Recording};

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
-use paxosctl_engine::history::Line;
+use paxosctl_engine::saved::history::Line;
 use paxosctl_hosts::Recording;
 use serde::{Deserialize, Serialize};
 

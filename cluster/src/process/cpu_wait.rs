@@ -16,8 +16,8 @@ use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
 use nix::unistd::gettid;
-use paxosctl_engine::history::micros;
-use paxosctl_engine::record::CpuWait;
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::record::CpuWait;
 use paxosctl_sim::guest::is_simulated;
 
 use super::tree::{OWN_TICKS, ProcessTree, TICKS_WITH_REAPED_CHILDREN, ids, stat_sum};

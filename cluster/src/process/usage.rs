@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use paxosctl_engine::record::Usage;
+use paxosctl_engine::saved::record::Usage;
 use paxosctl_sim::guest::is_simulated;
 
 use super::tree::ProcessTree;

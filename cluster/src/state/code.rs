@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::{fs, io};
 
-use paxosctl_engine::explain::FunctionCall;
-use paxosctl_engine::result::{
+use paxosctl_engine::saved::result::{
     CodeCoverage, CodeHit, CodeOrigin, FunctionCoverage, ProgramCoverage, ProgramRun, Reached,
     SourceLocation, Stack,
 };
+use paxosctl_search::explain::FunctionCall;
 use paxosctl_sim::code::{Coverage, Firing, Frame, Hit, Origin};
 
 use crate::exit::Failure;

@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use paxosctl_engine::plan::Project;
 use paxosctl_engine::plan::shell_path;
-use paxosctl_engine::result::{Replay, Simulation, SimulationGap, Throttling};
+use paxosctl_engine::saved::result::{Replay, Simulation, SimulationGap, Throttling};
 use paxosctl_sim::{CHECKPOINT_INTERVAL, GapKind, Summary};
 use serde::{Deserialize, Serialize};
 

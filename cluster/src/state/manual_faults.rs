@@ -9,8 +9,8 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::fault::{FaultKind, SelectorKind};
-use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::{Plan, upgrade_system};
+use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::system::System;
 use paxosctl_engine::under_test::NodeChange;
 use paxosctl_engine::workload::Model;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use paxosctl_engine::history::{Line, micros};
+use paxosctl_engine::saved::history::{Line, micros};
 use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::Outcome;
 use paxosctl_hosts::Network;

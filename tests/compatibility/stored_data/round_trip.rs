@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use paxosctl::internal::FaultRecord;
-use paxosctl_engine::history::{HistoryWriter, Line};
 use paxosctl_engine::plan::{Plan, emit};
-use paxosctl_engine::result::RunResult;
+use paxosctl_engine::saved::history::{HistoryWriter, Line};
+use paxosctl_engine::saved::result::RunResult;
 use serde_json::Value;
 
 use super::unpack_release;

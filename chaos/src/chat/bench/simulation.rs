@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::chat::sim::{self, SimOptions};
 use crate::plan;
-use crate::result::Verdict;
+use crate::saved::result::Verdict;
 
 /// Simulation speed under each load.
 #[derive(Debug, Clone, PartialEq, Serialize)]

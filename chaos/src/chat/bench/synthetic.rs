@@ -8,7 +8,7 @@ use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::value::{Command, Value};
 
-use crate::history::{HistoryWriter, Line, Phase, RunHeader, VERSION};
+use crate::saved::history::{HistoryWriter, Line, Phase, RunHeader, VERSION};
 use crate::under_test::LogSource;
 
 /// Messages per slot.

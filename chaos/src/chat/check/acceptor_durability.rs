@@ -13,7 +13,7 @@ use super::acceptor_state::AcceptorState;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{Accepted, Recovery, ServerEventKind};
-use crate::result::{CheckResult, Violation};
+use crate::saved::result::{CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "acceptances-kept");

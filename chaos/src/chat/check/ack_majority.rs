@@ -18,8 +18,8 @@ use paxosctl_text::{count, timestamp};
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{Ack, Message};
-use crate::result::ReasonCode::LogsMissing;
-use crate::result::{CheckResult, Violation};
+use crate::saved::result::ReasonCode::LogsMissing;
+use crate::saved::result::{CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "ack-majority");

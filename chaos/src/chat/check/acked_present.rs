@@ -12,8 +12,8 @@ use super::context::ChatContext;
 use super::damage::Marks;
 use super::findings::Findings;
 use crate::chat::history::{Ack, Message, Replica};
-use crate::result::ReasonCode::LogsMissing;
-use crate::result::{CheckResult, Violation};
+use crate::saved::result::ReasonCode::LogsMissing;
+use crate::saved::result::{CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     check_marking(context, &mut Marks::default())

@@ -7,8 +7,8 @@ use paxosctl_text::count;
 use super::context::{ChatContext, value_text};
 use super::findings::Findings;
 use crate::chat::history::{HOLE, Replica};
-use crate::history::ProcessState;
-use crate::result::{CheckResult, HeldValue, ReasonCode, Violation};
+use crate::saved::history::ProcessState;
+use crate::saved::result::{CheckResult, HeldValue, ReasonCode, Violation};
 use crate::under_test::LogSource;
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::ServerEventKind;
-use crate::result::CheckResult;
+use crate::saved::result::CheckResult;
 use paxosctl_node::ids::Ballot;
 use paxosctl_text::count;
 

@@ -8,7 +8,7 @@ use paxosctl_text::count;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::ServerEventKind;
-use crate::result::CheckResult;
+use crate::saved::result::CheckResult;
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "chosen-index");

@@ -14,9 +14,9 @@ use crate::chat::history::{
     AppliedMessage, ChatHistory, ConfigEpochs, HOLE, Message, NO_MESSAGE, Replica, ServerRecord,
 };
 use crate::check::{AckGaps, CheckBase, OpenRequest};
-use crate::history::{Connectivity, HistoryEnding, IntervalIndex, Phase, ProcessState};
 use crate::plan::{Plan, TrafficAction, probe};
-use crate::result::ReasonCode;
+use crate::saved::history::{Connectivity, HistoryEnding, IntervalIndex, Phase, ProcessState};
+use crate::saved::result::ReasonCode;
 use crate::under_test::{LinkHits, LogSource, NodeChange};
 
 /// The history and the plan with data derived from them, shared by the checks and the report.

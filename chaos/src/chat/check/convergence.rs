@@ -8,9 +8,9 @@ use paxosctl_text::{count, time};
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::Replica;
-use crate::history::{Phase, ProcessState, micros};
-use crate::result::{CheckResult, ReasonCode, Violation};
 use crate::run::QUIET_PERIOD;
+use crate::saved::history::{Phase, ProcessState, micros};
+use crate::saved::result::{CheckResult, ReasonCode, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "convergence");

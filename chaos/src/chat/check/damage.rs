@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use super::context::ChatContext;
 use super::{acked_present, reads};
 use crate::chat::history::Message;
-use crate::result::{OpDamage, RunResult};
+use crate::saved::result::{OpDamage, RunResult};
 
 /// The lost messages and the stale reads of a run.
 #[derive(Default)]

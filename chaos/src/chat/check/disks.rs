@@ -7,7 +7,7 @@ use paxosctl_node::ids::{Ballot, Slot};
 use paxosctl_text::{count, sanitize};
 
 use crate::chat::history::{ChatHistory, HOLE, ServerEventKind};
-use crate::result::{CheckResult, Conclusion, Damage, HeldValue, Outcome, Violation};
+use crate::saved::result::{CheckResult, Conclusion, Damage, HeldValue, Outcome, Violation};
 use crate::under_test::{LogSource, ReplicaLog};
 
 /// A server's log as read from its disk.

@@ -8,7 +8,7 @@ use paxosctl_text::{count, sanitize};
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::ServerEventKind;
-use crate::result::{CheckResult, Violation};
+use crate::saved::result::{CheckResult, Violation};
 use crate::under_test::Action;
 
 /// Writes that completed before the failure may still be reported, at up to this many distinct times.

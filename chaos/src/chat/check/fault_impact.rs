@@ -3,7 +3,7 @@
 use super::context::ChatContext;
 use super::{catch_up_time, host_fault_effect};
 use crate::check::{FaultImpact, packets_hit};
-use crate::history::Injection;
+use crate::saved::history::Injection;
 
 impl FaultImpact for ChatContext<'_> {
     /// A link fault is applied either by the nodes or by the switch.

@@ -2,7 +2,7 @@
 
 use super::context::ChatContext;
 pub(crate) use crate::check::Findings;
-use crate::result::CheckResult;
+use crate::saved::result::CheckResult;
 
 impl Findings<'_> {
     /// Records that `number` of `all` items lie beyond the end of the logs. If a fault may have lost that tail

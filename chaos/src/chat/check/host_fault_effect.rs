@@ -6,7 +6,7 @@ use paxosctl_text::{count, sanitize};
 use super::context::ChatContext;
 use crate::chat::history::{ClockSet, DiskFaultHit, HostFaultRecord};
 use crate::fault::{DiskDamage, FaultEffect};
-use crate::history::{ActionLine, Injection, in_range};
+use crate::saved::history::{ActionLine, Injection, in_range};
 use crate::under_test::{Action, NodeChange, clock_offset as offset, describe_clock_change};
 
 /// Reason that an injection of a disk or clock fault did not have its planned effect. `None` if it did, and for other

@@ -10,9 +10,9 @@ use super::context::ChatContext;
 use super::findings::Findings;
 use super::plan_messages::planned_messages;
 use crate::chat::history::ServerRecord;
-use crate::history::micros;
 use crate::plan::{Learned, TrafficAction};
-use crate::result::{CheckResult, ReasonCode, Violation};
+use crate::saved::history::micros;
+use crate::saved::result::{CheckResult, ReasonCode, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let mut findings = Findings::new(context, "learned");

@@ -12,7 +12,7 @@ use paxosctl_text::count;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{ConfigChange, ServerEventKind};
-use crate::result::CheckResult;
+use crate::saved::result::CheckResult;
 
 /// A joining server must know everything that was chosen this long before it joins. It is polled twice in a fifth of
 /// this time; the rest allows for slow clocks and late messages.

@@ -66,9 +66,9 @@ use crate::check::{
     self, ack_latency, acked_share, decide_verdict, empty_result, fault_effective, nodes_alive,
     outages, traffic,
 };
-use crate::history::HistoryEnding;
 use crate::plan::Plan;
-use crate::result::{CheckResult, RunResult};
+use crate::saved::history::HistoryEnding;
+use crate::saved::result::{CheckResult, RunResult};
 use paxosctl_judge::parallel::{available_threads, in_order};
 
 /// A check, which may produce no result or several.

@@ -4,7 +4,7 @@ use paxosctl_text::timestamp;
 
 use super::context::ChatContext;
 use crate::check::during_fault;
-use crate::result::{CheckResult, Violation};
+use crate::saved::result::{CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let ack_before = |index: usize, to_us| {

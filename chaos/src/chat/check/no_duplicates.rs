@@ -13,7 +13,7 @@ use super::findings::Findings;
 use super::plan_messages::scripted_nodes;
 use crate::chat::history::{ByClient, NO_MESSAGE};
 use crate::plan::TrafficAction;
-use crate::result::CheckResult;
+use crate::saved::result::CheckResult;
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "no-duplicates");

@@ -5,7 +5,7 @@ use paxosctl_text::timestamp;
 
 use super::context::ChatContext;
 use crate::check::during_fault;
-use crate::result::{CheckResult, Violation};
+use crate::saved::result::{CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     // Slot of a message in the log, and the time at which it was chosen.

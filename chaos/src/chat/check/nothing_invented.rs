@@ -4,7 +4,7 @@
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{HOLE, Message, ServerEventKind};
-use crate::result::{CheckResult, Violation};
+use crate::saved::result::{CheckResult, Violation};
 use paxosctl_node::value::Command;
 use paxosctl_text::{count, truncate};
 

@@ -5,7 +5,7 @@ use paxosctl_text::count;
 
 use super::context::ChatContext;
 use super::findings::Findings;
-use crate::result::{CheckResult, Violation};
+use crate::saved::result::{CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "one-value");

@@ -5,7 +5,7 @@ use paxosctl_judge::workloads::NO_SERVER;
 use super::context::{ChatContext, open_request};
 use crate::check::outages::{Evidence, Limit, Sampling, Scope, Wait, join};
 use crate::check::{Gap, OpenRequest};
-use crate::history::Phase;
+use crate::saved::history::Phase;
 
 pub(super) fn evidence(context: &ChatContext, limit: Limit) -> Evidence {
     let history = context.history;

@@ -4,8 +4,8 @@
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{PageRead, Session};
-use crate::result::ReasonCode::LogsMissing;
-use crate::result::{CheckResult, Violation};
+use crate::saved::result::ReasonCode::LogsMissing;
+use crate::saved::result::{CheckResult, Violation};
 use paxosctl_node::event::page_digest;
 use paxosctl_text::{count, truncate};
 

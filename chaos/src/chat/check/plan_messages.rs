@@ -8,7 +8,7 @@ use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::Message;
 use crate::plan::{Traffic, TrafficAction};
-use crate::result::ReasonCode;
+use crate::saved::result::ReasonCode;
 
 /// For each node index, whether the plan scripts its messages. A load generates its own.
 pub(crate) fn scripted_nodes(context: &ChatContext) -> Vec<bool> {

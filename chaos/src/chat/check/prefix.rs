@@ -7,10 +7,10 @@ use paxosctl_text::{count, time, truncate};
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{AppliedMessage, Delivery, Session};
-use crate::history::HistoryEnding;
 use crate::plan::TrafficAction;
-use crate::result::ReasonCode::{LogsMissing, StillConverging};
-use crate::result::{CheckResult, Violation};
+use crate::saved::history::HistoryEnding;
+use crate::saved::result::ReasonCode::{LogsMissing, StillConverging};
+use crate::saved::result::{CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "prefix");
@@ -194,7 +194,7 @@ fn check_complete(context: &ChatContext, findings: &mut Findings, client: &str) 
     );
     let quiescent_us = context.quiescent_us().unwrap_or(history.end_us);
     let waited_us = history.end_us - quiescent_us.min(history.end_us);
-    if waited_us >= crate::history::micros(context.plan.settle) {
+    if waited_us >= crate::saved::history::micros(context.plan.settle) {
         findings.violate_with(Some(history.end_us), || text);
     } else {
         findings.undecided(

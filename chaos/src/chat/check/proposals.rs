@@ -13,7 +13,7 @@ use super::acceptor_state::AcceptorState;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{Accepted, ServerEventKind};
-use crate::result::{CheckResult, Violation};
+use crate::saved::result::{CheckResult, Violation};
 
 /// Constraints on the values that a ballot may propose.
 struct BallotConstraint {

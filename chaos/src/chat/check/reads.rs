@@ -6,7 +6,7 @@ use paxosctl_text::{count, timestamp, truncate};
 use super::context::ChatContext;
 use super::damage::Marks;
 use super::findings::Findings;
-use crate::result::{CheckResult, Violation};
+use crate::saved::result::{CheckResult, Violation};
 
 /// An observation that the chat had at least this length.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,7 +4,7 @@ use paxosctl_text::truncate;
 
 use super::context::ChatContext;
 use super::findings::Findings;
-use crate::result::CheckResult;
+use crate::saved::result::CheckResult;
 
 pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let clients = &context.plan.expect.rerouted;

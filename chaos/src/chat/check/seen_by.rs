@@ -6,9 +6,9 @@ use paxosctl_text::{count, time, truncate};
 use super::context::ChatContext;
 use super::findings::Findings;
 use super::plan_messages::planned_messages;
-use crate::history::micros;
 use crate::plan::TrafficAction;
-use crate::result::{CheckResult, Violation};
+use crate::saved::history::micros;
+use crate::saved::result::{CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let mut findings = Findings::new(context, "seen-by");

@@ -12,7 +12,7 @@ use paxosctl_text::{count, truncate};
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::Session;
-use crate::result::{CheckResult, Violation};
+use crate::saved::result::{CheckResult, Violation};
 
 /// A client's action or observation. At equal times actions sort first, so an observation constrains only later
 /// actions.

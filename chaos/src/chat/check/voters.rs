@@ -7,7 +7,7 @@ use paxosctl_text::count;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::ServerEventKind;
-use crate::result::{CheckResult, ReasonCode, Violation};
+use crate::saved::result::{CheckResult, ReasonCode, Violation};
 
 /// Voting state of a server's current disk.
 #[derive(Clone, Copy)]

@@ -4,7 +4,7 @@ use paxosctl_faults::ServerId;
 use paxosctl_judge::OrderBy;
 
 use super::Session;
-use crate::history::{Connectivity, push_span};
+use crate::saved::history::{Connectivity, push_span};
 
 /// Guaranteed service level of one client over time, as start times ascending from 0.
 pub(crate) struct Availability(Vec<(u64, ServiceLevel)>);

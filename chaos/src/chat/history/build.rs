@@ -14,7 +14,7 @@ use self::nodes::NodeRef;
 use super::index::{Ack, ChatHistory, HOLE, Replica, ServerRecord, StrayAck};
 use super::sessions::acknowledge;
 use super::{ByClient, apply};
-use crate::history::{HistoryEnding, Line, RunHeader, RunRecord};
+use crate::saved::history::{HistoryEnding, Line, RunHeader, RunRecord};
 use crate::under_test::{LogSource, NodeChange};
 
 /// More slots than any history holds; a larger number in a file is corruption.

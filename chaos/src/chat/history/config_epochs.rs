@@ -8,8 +8,8 @@ use paxosctl_node::paxos::Limits;
 use paxosctl_node::value::Value;
 
 use super::{ChatHistory, HOLE, ServerEventKind};
-use crate::history::{ActionLine, FaultSpan, VoterSet};
-use crate::result::MemberRow;
+use crate::saved::history::{ActionLine, FaultSpan, VoterSet};
+use crate::saved::result::MemberRow;
 use crate::under_test::{Action, NodeChange};
 
 /// The memberships of a run, ascending by their first slots.

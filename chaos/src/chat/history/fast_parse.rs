@@ -13,7 +13,7 @@ use paxosctl_node::event::{Acceptance, Event, NodeEvent};
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::value::{Command, Value};
 
-use crate::history::Cursor;
+use crate::saved::history::Cursor;
 
 impl Cursor<'_> {
     #[inline(always)]

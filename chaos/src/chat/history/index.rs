@@ -13,7 +13,7 @@ use paxosctl_node::value::{Command, Value};
 use rustc_hash::FxHashMap;
 
 use super::ByClient;
-use crate::history::RunRecord;
+use crate::saved::history::RunRecord;
 use crate::under_test::{self, LinkHits, LogSource};
 
 /// Sentinel in [`Replica::values`]: the saved log lacks this slot.
@@ -50,7 +50,7 @@ pub struct ChatHistory {
     pub servers: Vec<ServerRecord>,
     /// Packet counters of the switch between isolated nodes.
     pub packets_hit: Vec<LinkHits>,
-    pub(crate) circumstances: crate::record::Circumstances,
+    pub(crate) circumstances: crate::saved::record::Circumstances,
     pub(super) session_of: ByClient<u32>,
     pub(super) node_of: FxHashMap<String, u32>,
 }

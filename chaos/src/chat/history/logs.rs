@@ -6,7 +6,7 @@ use paxosctl_faults::ServerId;
 use paxosctl_node::ids::Slot;
 use paxosctl_node::value::Value;
 
-use crate::history::Line;
+use crate::saved::history::Line;
 use crate::under_test::ReplicaLog;
 
 /// Tracks the logs that were already written.

@@ -29,7 +29,7 @@ pub use read::read;
 
 use paxosctl_node::ids::ClientId;
 
-use crate::history::IntMap;
+use crate::saved::history::IntMap;
 
 /// A map keyed by client session, with unspecified iteration order.
 pub(crate) type ByClient<T> = IntMap<ClientId, T>;

@@ -8,7 +8,7 @@ use paxosctl_node::value::Value;
 use super::fast_parse::{self, BorrowedSay, EventSink};
 use super::index::MessageText;
 use super::node_event::CompactEvent;
-use crate::history::{Cursor, Line, NameInterner, ParsedLines};
+use crate::saved::history::{Cursor, Line, NameInterner, ParsedLines};
 
 /// The parsed lines of one chunk.
 #[derive(Default)]

@@ -4,7 +4,7 @@ use std::io::Read;
 
 use super::parse::{ParsedChunk, ParsedLine};
 use super::{ChatHistory, HistoryBuilder};
-use crate::history::{self, HistoryError, HistorySink, malformed_line};
+use crate::saved::history::{self, HistoryError, HistorySink, malformed_line};
 
 /// Reads a whole history.
 ///

@@ -3,7 +3,7 @@
 use paxosctl_node::ids::ClientId;
 
 use super::index::{Ack, ChatHistory, Message, MessageText, Session};
-use crate::history::push;
+use crate::saved::history::push;
 
 /// Returns the session of a client id, creating it on first use.
 pub(super) fn session<'a>(

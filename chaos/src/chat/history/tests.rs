@@ -8,7 +8,7 @@ use paxosctl_node::ids::{ClientId, Slot};
 
 use super::*;
 use crate::chat::check::support::*;
-use crate::history::{self, HistoryEnding, HistoryError, HistoryWriter, Line, Phase};
+use crate::saved::history::{self, HistoryEnding, HistoryError, HistoryWriter, Line, Phase};
 
 fn read_in(
     reader: impl std::io::Read + Send,

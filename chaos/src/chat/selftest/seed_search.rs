@@ -4,7 +4,7 @@ use std::convert::Infallible;
 
 use super::catalogue::{self, Trial};
 use crate::chat::sim::{self, SimOptions};
-use crate::result::{RunResult, Verdict};
+use crate::saved::result::{RunResult, Verdict};
 use crate::schedule;
 
 /// The run that detected a bug.

@@ -15,7 +15,7 @@ use super::queue::{NodeIndex, RuleSet, SimEvent};
 use super::step::{SimStep, server_at};
 use super::world::Simulation;
 use crate::fault::{LogRegion, UnsyncedPolicy};
-use crate::history::micros;
+use crate::saved::history::micros;
 use crate::under_test::{
     Action, BackendError, ExpectedExit, Flipped, LostData, NodeAction, NodeChange, STOP_TIMEOUT,
     ServerDisks, flip, why_no_roll_back, written_bytes,

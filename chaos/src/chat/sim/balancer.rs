@@ -11,7 +11,7 @@ use super::network::Packet;
 use super::node::ProcessKind;
 use super::queue::ProcessRun;
 use super::world::Simulation;
-use crate::history::micros;
+use crate::saved::history::micros;
 
 pub(super) struct BalancerProcess {
     balancer: Balancer,

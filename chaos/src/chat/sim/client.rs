@@ -15,7 +15,7 @@ use super::node::ProcessKind;
 use super::queue::{ProcessRun, SimEvent};
 use super::step::SimStep;
 use super::world::Simulation;
-use crate::history::micros;
+use crate::saved::history::micros;
 
 /// Wall-clock time at which a simulation starts, in Unix milliseconds: 2026-01-01.
 const START_UNIX_MS: u64 = 1_767_225_600_000;

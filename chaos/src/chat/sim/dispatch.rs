@@ -6,7 +6,7 @@ use super::network::{Packet, Route, RouteStatus};
 use super::node::ProcessKind;
 use super::queue::{ConnEnd, NodeIndex, ProcessRun, SimEvent};
 use super::world::Simulation;
-use crate::history::micros;
+use crate::saved::history::micros;
 
 impl Simulation {
     /// Delivers a message to its destination process.

@@ -8,7 +8,7 @@ use paxosctl_node::net_faults::NodeLinks;
 
 use super::queue::SimEvent;
 use super::world::Simulation;
-use crate::history::micros;
+use crate::saved::history::micros;
 
 #[derive(Debug, Default)]
 pub(super) struct HeldEvents {

@@ -14,7 +14,7 @@ use super::queue::{NodeIndex, ProcessRun, SimEvent};
 use super::step::server_at;
 use super::world::Simulation;
 use crate::fault::DiskDamage;
-use crate::history::micros;
+use crate::saved::history::micros;
 use crate::under_test::{ExpectedExit, NodeChange, Observation, STOP_TIMEOUT, ServerDisks};
 
 /// Interval at which a pending membership change is polled and retried.

@@ -58,8 +58,8 @@ pub use tamper::Tamper;
 use crate::chat::check::DiskLog;
 use crate::chat::offline_log::{read_disk, read_disk_shared};
 use crate::chat::trace::TraceStep;
-use crate::history::micros;
 use crate::plan::Plan;
+use crate::saved::history::micros;
 use crate::under_test::{
     self, Action, Backend, BackendError, Delivery, ExpectedExit, JobId, JobTable, NodeChange,
     Observation, Op, ReplicaLog,

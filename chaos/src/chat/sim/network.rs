@@ -20,7 +20,7 @@ use super::holds::handshake;
 use super::queue::{ConnEnd, NodeIndex, ProcessRun, SimEvent};
 use super::world::Simulation;
 use crate::chat::trace::MessageOutcome;
-use crate::history::micros;
+use crate::saved::history::micros;
 
 /// A dialler that does not finish the handshake in this time gives up.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);

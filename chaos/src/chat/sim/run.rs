@@ -7,10 +7,10 @@ use super::{PlantedBug, SimBackend, SimOptions};
 use crate::chat::check::DiskLog;
 use crate::chat::history::{ChatHistory, HistoryBuilder};
 use crate::chat::{ChatRunState, check};
-use crate::history::Line;
 use crate::plan::Plan;
-use crate::result::RunResult;
 use crate::run::{self, Progress, RunOutcome};
+use crate::saved::history::Line;
+use crate::saved::result::RunResult;
 use crate::under_test::{BackendError, ExecutionMode};
 
 /// A completed simulated run.

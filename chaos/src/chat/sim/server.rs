@@ -23,7 +23,7 @@ use super::node::ProcessKind;
 use super::queue::ProcessRun;
 use super::step::{SimStep, server_at};
 use super::world::Simulation;
-use crate::history::micros;
+use crate::saved::history::micros;
 use crate::under_test::ReplicaLog;
 
 /// Connection id of an observer that reads a server's log from outside the simulated network.

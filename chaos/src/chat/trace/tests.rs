@@ -2,7 +2,7 @@ use paxosctl_node::event::Event;
 use paxosctl_node::ids::Slot;
 
 use super::*;
-use crate::result::{CheckResult, OperationRow, Outcome, RunResult, Violation};
+use crate::saved::result::{CheckResult, OperationRow, Outcome, RunResult, Violation};
 
 fn sent(at_us: u64, from: &str, to: &str, message: &str, outcome: MessageOutcome) -> TraceStep {
     TraceStep {

@@ -6,9 +6,9 @@ use std::ops::RangeInclusive;
 use paxosctl_node::event::Event;
 
 use super::{MessageOutcome, TraceEvent, TraceStep};
-use crate::check_spec::{CheckSpec, Subject};
-use crate::result::{RunResult, Violation};
-use crate::stored::trace::is_delivery;
+use crate::check::spec::{CheckSpec, Subject};
+use crate::saved::history::message_text::is_delivery;
+use crate::saved::result::{RunResult, Violation};
 
 /// Steps that are shown before the violation, and after it.
 const STEPS_BEFORE: usize = 90;

@@ -10,7 +10,7 @@ use paxosctl_judge::workloads::NO_SERVER;
 use paxosctl_text::count;
 
 use super::context::Context;
-use crate::result::{CheckResult, InconclusiveCause, Outcome};
+use crate::saved::result::{CheckResult, InconclusiveCause, Outcome};
 
 /// Skips an `agreement` check that passed although no written key was read through two servers, and notes if only some
 /// keys were. Each shard of a system has its own servers, so this differs from key to key.

@@ -6,10 +6,10 @@ use paxosctl_text::{count, sanitize, time, timestamp};
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::history::{Phase, micros};
 use crate::name::server_of;
-use crate::record::AllowedExit;
-use crate::result::ReasonCode;
+use crate::saved::history::{Phase, micros};
+use crate::saved::record::AllowedExit;
+use crate::saved::result::ReasonCode;
 
 fn by_server<'a>(context: &'a Context) -> BTreeMap<&'a str, Vec<&'a AllowedExit>> {
     let mut exits = BTreeMap::<_, Vec<_>>::new();

@@ -9,8 +9,8 @@ use paxosctl_text::{count, sanitize};
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::record::{AssertionRecord, Fact, UnreadAssertions};
-use crate::result::{
+use crate::saved::record::{AssertionRecord, Fact, UnreadAssertions};
+use crate::saved::result::{
     AssertionKind, AssertionRow, AssertionStatus, CheckResult, ReasonCode, Violation, ViolationKind,
 };
 

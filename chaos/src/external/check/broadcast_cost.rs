@@ -6,10 +6,10 @@ use paxosctl_judge::workloads::{self, Amount};
 use super::context::Context;
 use crate::check::Findings;
 use crate::check::ack_latency::{check_limits, latency};
-use crate::check_spec::Timing;
+use crate::check::spec::Timing;
 use crate::plan::AckLatency;
-use crate::result::ReasonCode::{EndedEarly, NoTraffic};
-use crate::result::{CheckResult, Stable};
+use crate::saved::result::ReasonCode::{EndedEarly, NoTraffic};
+use crate::saved::result::{CheckResult, Stable};
 
 pub(super) fn check(context: &Context) -> Vec<CheckResult> {
     let wanted = context.plan.expect.stable_latency;

@@ -19,8 +19,8 @@ use paxosctl_judge::workloads::{Guarantee, OpKind, Operation, SessionOrder, step
 
 use super::context::Context;
 use crate::check::Doubt;
-use crate::result::ReasonCode::NothingCompared;
-use crate::result::{CheckResult, Outcome};
+use crate::saved::result::ReasonCode::NothingCompared;
+use crate::saved::result::{CheckResult, Outcome};
 use crate::system::Claim;
 use crate::workload::Model;
 

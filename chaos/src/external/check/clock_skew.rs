@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 use paxosctl_text::sanitize;
 
 use super::context::Context;
-use crate::history::{Injection, IntervalIndex};
-use crate::record::{ClockGaps, Fact};
-use crate::result::{CheckResult, Conclusion, FaultRow, Outcome, ReasonCode};
+use crate::saved::history::{Injection, IntervalIndex};
+use crate::saved::record::{ClockGaps, Fact};
+use crate::saved::result::{CheckResult, Conclusion, FaultRow, Outcome, ReasonCode};
 use crate::under_test::NodeChange;
 
 const PLAIN_DISK: &str = "file timestamps keep the true time on a plain disk; with `disk: breakable` they follow the \

@@ -9,9 +9,9 @@ use paxosctl_text::sanitize;
 
 use crate::check::{self, AckGaps, CheckBase, OpenRequest};
 use crate::external::history::OpHistory;
-use crate::history::Connectivity;
 use crate::plan::{Plan, probe};
-use crate::result::{
+use crate::saved::history::Connectivity;
+use crate::saved::result::{
     self, CheckResult, InconclusiveCause, OpDamage, OperationRow, ReasonCode, Violation,
 };
 use crate::system::{Claim, Description};
@@ -271,7 +271,7 @@ impl Plan {
 
 impl Claim {
     /// Whether the plan's checks allow replicas to lag until `settle` is over.
-    pub(crate) fn allows_lag(plan: &Plan) -> bool {
+    pub fn allows_lag(plan: &Plan) -> bool {
         let claim = Claim::for_plan(plan);
         match claim {
             Claim::Linearizable if plan.workload == Model::Watch => {

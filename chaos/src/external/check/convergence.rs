@@ -11,9 +11,9 @@ use super::context::Context;
 use super::error_rate::MAX_CHARS;
 use super::stranded_clients::{self, Stranded};
 use crate::check::{Doubt, Findings};
-use crate::history::{HEAL, Phase, ProcessState, micros};
 use crate::plan::probe;
-use crate::result::{CheckResult, ReasonCode, Violation};
+use crate::saved::history::{HEAL, Phase, ProcessState, micros};
+use crate::saved::result::{CheckResult, ReasonCode, Violation};
 use crate::under_test::Action;
 
 pub(super) fn check(context: &Context, stranded: &[Stranded]) -> CheckResult {

@@ -6,9 +6,9 @@ use paxosctl_judge::workloads::{Impact, NEVER, OpKind, Operation};
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::check_spec::{CheckSpec, Tag};
-use crate::history::Phase;
-use crate::result::{OpDamage, Outcome, RunResult};
+use crate::check::spec::{CheckSpec, Tag};
+use crate::saved::history::Phase;
+use crate::saved::result::{OpDamage, Outcome, RunResult};
 use crate::workload::Model;
 
 impl Context<'_> {

@@ -9,8 +9,8 @@ use paxosctl_judge::workloads::WitnessedSpans;
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::history::Injection;
-use crate::result::{CheckResult, Outcome, ReasonCode};
+use crate::saved::history::Injection;
+use crate::saved::result::{CheckResult, Outcome, ReasonCode};
 use crate::under_test::NodeChange;
 use crate::workload::Model;
 

@@ -8,10 +8,10 @@ use paxosctl_text::{count, message, time};
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::check_spec::Tag;
-use crate::history::{Phase, micros};
-use crate::record::{CpuWait, Digests, ShardDigests};
-use crate::result::{CheckResult, Outcome, ReasonCode, Violation};
+use crate::check::spec::Tag;
+use crate::saved::history::{Phase, micros};
+use crate::saved::record::{CpuWait, Digests, ShardDigests};
+use crate::saved::result::{CheckResult, Outcome, ReasonCode, Violation};
 use crate::workload::{Model, Workload};
 
 const COUNT_HINT: &str = "to state how many must, begin the digest with `replicas=N `";

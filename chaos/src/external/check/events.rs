@@ -6,8 +6,8 @@ use paxosctl_text::sanitize;
 
 use super::context::Context;
 use crate::plan::Requirement;
-use crate::record::{Fact, Record};
-use crate::result::{CheckResult, Conclusion, ReasonCode, RunResult, Verdict};
+use crate::saved::record::{Fact, Record};
+use crate::saved::result::{CheckResult, Conclusion, ReasonCode, RunResult, Verdict};
 use crate::system::EventSource;
 
 /// The occurrences of each named event that the run could observe.

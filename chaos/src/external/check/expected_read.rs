@@ -5,7 +5,7 @@ use paxosctl_text::{count, truncate};
 use super::context::Context;
 use crate::check::Findings;
 use crate::plan::TrafficAction;
-use crate::result::{CheckResult, OpDamage, ReasonCode, Violation};
+use crate::saved::result::{CheckResult, OpDamage, ReasonCode, Violation};
 use crate::workload::Outcome;
 
 pub(crate) fn check(context: &Context) -> Option<CheckResult> {

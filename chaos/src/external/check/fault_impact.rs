@@ -10,8 +10,8 @@ use super::context::Context;
 use crate::check::{FaultImpact, other_ports, packets_hit};
 use crate::external::OpHistory;
 use crate::fault::FaultEffect;
-use crate::history::{Injection, ProcessStates, in_range};
 use crate::plan::{Fault, Plan};
+use crate::saved::history::{Injection, ProcessStates, in_range};
 use crate::under_test::NodeChange;
 
 /// Measures impact by the packets that the virtual switch counted.

@@ -6,10 +6,10 @@ use paxosctl_text::{grouped, sanitize, timestamp};
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::history::HistoryEnding;
-use crate::record::{Fact, Occurrence};
-use crate::result::ReasonCode::{EndedEarly, EventsUnobserved};
-use crate::result::{CheckResult, PanicRow, Violation, ViolationKind};
+use crate::saved::history::HistoryEnding;
+use crate::saved::record::{Fact, Occurrence};
+use crate::saved::result::ReasonCode::{EndedEarly, EventsUnobserved};
+use crate::saved::result::{CheckResult, PanicRow, Violation, ViolationKind};
 use crate::system::{EventSource, NamedEvent};
 
 /// The panics of the run in time order, whether or not they are forbidden.

@@ -12,10 +12,10 @@ use paxosctl_text::{count, grouped, sanitize, timestamp};
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::history::micros;
 use crate::plan::{Plan, Resource};
-use crate::record::{EDGE_SAMPLES, Sample};
-use crate::result::{CheckResult, ReasonCode};
+use crate::saved::history::micros;
+use crate::saved::record::{EDGE_SAMPLES, Sample};
+use crate::saved::result::{CheckResult, ReasonCode};
 
 /// The default warm-up lasts this long beyond the start of the traffic, so that the baseline includes the clients' connections.
 const WARM_UP_UNDER_TRAFFIC: Duration = Duration::from_secs(1);

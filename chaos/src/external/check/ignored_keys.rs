@@ -12,8 +12,8 @@ use paxosctl_text::count;
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::check_spec::{CheckSpec, Timing};
-use crate::result::{CheckResult, ReasonCode};
+use crate::check::spec::{CheckSpec, Timing};
+use crate::saved::result::{CheckResult, ReasonCode};
 use crate::system::Claim;
 use crate::workload::interner::ValueId;
 use crate::workload::{Model, Workload};

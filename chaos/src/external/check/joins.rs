@@ -12,9 +12,9 @@ use paxosctl_text::sanitize;
 
 use super::context::Context;
 use crate::check::Doubt;
-use crate::history::micros;
-use crate::record::{NO_REPLICA, TAKEOVER_TIME};
-use crate::result::ReasonCode;
+use crate::saved::history::micros;
+use crate::saved::record::{NO_REPLICA, TAKEOVER_TIME};
+use crate::saved::result::ReasonCode;
 
 const CHANGED_DIGEST: &str = "a `digest` that ends up different from an empty server's";
 

@@ -8,8 +8,8 @@ use paxosctl_text::{count, percent, timestamp};
 use super::context::Context;
 use super::error_rate::is_error;
 use crate::check::Findings;
-use crate::history::{Phase, micros};
-use crate::result::{CheckResult, ReasonCode};
+use crate::saved::history::{Phase, micros};
+use crate::saved::result::{CheckResult, ReasonCode};
 
 /// A note needs this many errors, and a rate that exceeds the one before the first fault by this share of all operations.
 const MIN_NOTED_ERRORS: u64 = 5;

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use paxosctl_judge::workloads::{Checked, Model, Operation};
 
 use super::context::Context;
-use crate::result::Loss;
+use crate::saved::result::Loss;
 
 const MAX_RANGES: usize = 8;
 /// More characters than a `u64` has.

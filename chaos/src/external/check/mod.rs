@@ -46,12 +46,12 @@ use crate::check::{
     self, Doubt, ack_latency, acked_share, decide_verdict, empty_result, fault_effective,
     nodes_alive, traffic,
 };
-use crate::history::HistoryEnding;
 use crate::plan::{Plan, TrafficAction};
-use crate::result::ReasonCode::{
+use crate::saved::history::HistoryEnding;
+use crate::saved::result::ReasonCode::{
     FailedFast, FinalReads, KeysUnread, NothingCompared, TooManyErrors, WritesStalled,
 };
-use crate::result::{CheckResult, Conclusion, OpDamage, Outcome, RunResult};
+use crate::saved::result::{CheckResult, Conclusion, OpDamage, Outcome, RunResult};
 use crate::system::Claim;
 use crate::workload::{Model, Workload};
 

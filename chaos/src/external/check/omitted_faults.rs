@@ -9,10 +9,10 @@ use super::context::Context;
 use crate::check::Doubt;
 use crate::check::presuppositions::{fault_dependency, retain_only};
 use crate::fault::FaultEffect;
-use crate::history::micros;
 use crate::plan::{Fault, Plan, Trigger};
-use crate::result::ReasonCode::OmittedFault;
-use crate::result::{CheckResult, Outcome};
+use crate::saved::history::micros;
+use crate::saved::result::ReasonCode::OmittedFault;
+use crate::saved::result::{CheckResult, Outcome};
 
 /// Makes inconclusive the violated `checks` that may follow from a planned fault without a target, or whose trigger never fired.
 pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {

@@ -12,7 +12,7 @@ use super::routes::{Routes, sessions};
 use super::write_stall::is_write;
 use crate::check::Gap;
 use crate::check::outages::{Evidence, Limit, Sampling, Scope, Wait, join};
-use crate::history::Phase;
+use crate::saved::history::Phase;
 use crate::workload::Model;
 use crate::workload::interner::ValueId;
 

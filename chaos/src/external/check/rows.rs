@@ -10,8 +10,8 @@ use paxosctl_text::sanitize;
 use super::broadcast_cost::stable;
 use super::context::Context;
 use crate::check::ack_latency::latency;
-use crate::history::ProcessState;
-use crate::result::{
+use crate::saved::history::ProcessState;
+use crate::saved::result::{
     ClientRow, ErrorRow, FaultRow, GroupRow, MessageCounts, ReplicaRow, TrafficSummary,
 };
 use crate::system::tracked_key;

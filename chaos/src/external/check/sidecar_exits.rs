@@ -9,11 +9,11 @@ use super::context::Context;
 use super::outage_scopes::evidence;
 use crate::check::Doubt;
 use crate::check::outages::{self, Limit};
-use crate::check_spec::Timing;
+use crate::check::spec::Timing;
 use crate::external::OpHistory;
-use crate::history::Phase;
-use crate::result::ReasonCode::SidecarExited;
-use crate::result::{CheckResult, Outcome};
+use crate::saved::history::Phase;
+use crate::saved::result::ReasonCode::SidecarExited;
+use crate::saved::result::{CheckResult, Outcome};
 
 /// The time from a sidecar's exit until it was ready again.
 struct Outage<'a> {

@@ -10,10 +10,10 @@ use paxosctl_text::sanitize;
 
 use super::context::Context;
 use crate::check::STORAGE;
-use crate::history::Injection;
 use crate::name::server_of;
-use crate::record::{Fact, Fate, OutsideData};
-use crate::result::{CheckResult, Conclusion, FaultRow, Outcome, ReasonCode};
+use crate::saved::history::Injection;
+use crate::saved::record::{Fact, Fate, OutsideData};
+use crate::saved::result::{CheckResult, Conclusion, FaultRow, Outcome, ReasonCode};
 use crate::under_test::{Action, format_file_list};
 
 /// Directories named in one sentence.

@@ -11,7 +11,7 @@ use super::context::Context;
 use super::error_rate::is_error;
 use super::outage_scopes::stores;
 use crate::check::Findings;
-use crate::history::micros;
+use crate::saved::history::micros;
 
 /// A client whose operations on a server all ended in errors from the last heal on, although the server had answered it before.
 pub(super) struct Stranded<'a> {

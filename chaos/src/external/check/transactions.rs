@@ -9,9 +9,9 @@ use serde_json::{Value as Json, json};
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::result::anomalies::{anomaly_amount, explain_example};
-use crate::result::{CheckResult, OpDamage, ReasonCode, Violation, ViolationKind};
-use crate::stored::operation_error::transaction_mismatch;
+use crate::saved::history::operation_error::transaction_mismatch;
+use crate::saved::result::anomalies::{anomaly_amount, explain_example};
+use crate::saved::result::{CheckResult, OpDamage, ReasonCode, Violation, ViolationKind};
 use crate::system::Claim;
 use crate::workload::{Model, Outcome};
 
@@ -248,8 +248,8 @@ mod tests {
     use serde_json::json;
 
     use crate::external::tests::{outcome, synthetic_run};
-    use crate::history::Line;
-    use crate::result::Outcome;
+    use crate::saved::history::Line;
+    use crate::saved::result::Outcome;
     use crate::system::Claim;
     use crate::workload::{self, Model};
 

@@ -5,9 +5,9 @@
 
 use super::context::Context;
 use crate::check::Doubt;
-use crate::check_spec::{Subject, Timing};
-use crate::result::ReasonCode::AnswerUnmatched;
-use crate::result::{CheckResult, Outcome};
+use crate::check::spec::{Subject, Timing};
+use crate::saved::result::ReasonCode::AnswerUnmatched;
+use crate::saved::result::{CheckResult, Outcome};
 
 /// Withdraws the violations that rest on the values of reads. Without any, blocks the pass of one check.
 pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {

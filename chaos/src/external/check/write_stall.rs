@@ -8,8 +8,8 @@ use paxosctl_text::timestamp;
 
 use super::context::Context;
 use super::{error_rate, rows};
-use crate::history::{Injection, Phase};
-use crate::result::WriteStall;
+use crate::saved::history::{Injection, Phase};
+use crate::saved::result::WriteStall;
 use crate::workload::Model;
 
 /// Fewer failed writes, or a shorter period, are ordinary errors.

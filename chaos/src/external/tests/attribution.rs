@@ -2,8 +2,8 @@
 
 use super::faults::kill;
 use super::synthetic_run;
-use crate::history::Line;
-use crate::record::{Fact, Fate, OutsideData, Record};
+use crate::saved::history::Line;
+use crate::saved::record::{Fact, Fate, OutsideData, Record};
 use crate::system::Claim;
 use crate::workload::Model;
 

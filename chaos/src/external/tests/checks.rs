@@ -1,7 +1,7 @@
 //! One short history for each outcome of each check.
 
 use super::{check_script, outcome, synthetic_run, violated};
-use crate::result::{Outcome, RunResult, Verdict};
+use crate::saved::result::{Outcome, RunResult, Verdict};
 use crate::system::Claim::{Durable, Linearizable};
 use crate::workload::Model::{Counter, Log, Queue, Register, Set};
 

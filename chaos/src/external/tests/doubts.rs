@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use super::recoveries::adds;
 use super::{SyntheticRun, check_script, synthetic_run};
 use crate::check::doubt::{self, Doubt};
-use crate::record::CpuWait;
 use crate::report::TerminalStyle;
-use crate::result::{CheckResult, Conclusion, Outcome, ReasonCode, RunResult, Verdict};
+use crate::saved::record::CpuWait;
+use crate::saved::result::{CheckResult, Conclusion, Outcome, ReasonCode, RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::Model;
 

@@ -8,8 +8,8 @@ use super::{StoreBug, SyntheticRun, outcome, synthetic_run, violated};
 use crate::external::check::{Context, judge_operations};
 use crate::external::export::write;
 use crate::external::import;
-use crate::history::export::Format;
 use crate::plan::Plan;
+use crate::saved::history::export::Format;
 use crate::system::Claim;
 use crate::workload::Model;
 use crate::workload::Workload;
@@ -66,7 +66,7 @@ fn export_uses_jepsen_format() {
 pub(super) fn recheck_export(
     synthetic: &SyntheticRun,
     format: Format,
-) -> Vec<(String, crate::result::Outcome)> {
+) -> Vec<(String, crate::saved::result::Outcome)> {
     let Plan {
         workload, claims, ..
     } = synthetic.plan;
@@ -160,7 +160,7 @@ proptest! {
             let history = history.map_err(|error| TestCaseError::fail(format!("{error}\n{text}")))?;
             let verdict = linearizability::judge(&history, &budget).verdict;
             let wanted = match outcome(&result, "linearizable") {
-                Some(crate::result::Outcome::Violated) => Verdict::NotLinearizable,
+                Some(crate::saved::result::Outcome::Violated) => Verdict::NotLinearizable,
                 _ => Verdict::Linearizable,
             };
             prop_assert_eq!(verdict, wanted);

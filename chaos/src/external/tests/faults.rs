@@ -8,9 +8,9 @@ use serde_json::json;
 use super::{SyntheticRun, outcome, synthetic_run, violated};
 use crate::fault::FaultSpec;
 use crate::fault::tests::parse_spec;
-use crate::history::{ActionLine, FaultStep, Line, Phase};
 use crate::plan::{Fault, Load, Traffic, TrafficAction};
-use crate::result::{Outcome, Verdict};
+use crate::saved::history::{ActionLine, FaultStep, Line, Phase};
+use crate::saved::result::{Outcome, Verdict};
 use crate::system::Claim;
 use crate::under_test::{Action, LinkHits, MessageCounts, NodeChange};
 use crate::workload::{self, Model, OpKind, Operation};
@@ -397,7 +397,7 @@ fn a_server_that_dies_and_a_system_that_does_not_come_back_are_violations() {
     assert_eq!(violated(&result), ["nodes-alive"]);
 
     let lines = append_run(0..0).all_lines();
-    let mut writer = crate::history::HistoryWriter::new(Vec::new());
+    let mut writer = crate::saved::history::HistoryWriter::new(Vec::new());
     let converged = |line: &&Line| {
         !matches!(
             line,

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::plan::{Plan, emit, parse};
-use crate::record::Occurrence;
-use crate::result::{FailureSignature, Outcome, PanicTally, Verdict};
+use crate::saved::record::Occurrence;
+use crate::saved::result::{FailureSignature, Outcome, PanicTally, Verdict};
 use crate::system::Claim;
 use crate::workload::Model;
 

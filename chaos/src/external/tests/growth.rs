@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::synthetic_run;
 use crate::plan::{Resource, emit, parse};
-use crate::record::Uptime;
-use crate::result::Outcome::{self, Holds, Inconclusive, Violated};
+use crate::saved::record::Uptime;
+use crate::saved::result::Outcome::{self, Holds, Inconclusive, Violated};
 use crate::system::Claim;
 use crate::workload::Model;
 

@@ -9,7 +9,7 @@ mod reads;
 
 use crate::external::check::{Context, judge_operations};
 use crate::external::import;
-use crate::result::RunResult;
+use crate::saved::result::RunResult;
 use crate::system::Claim;
 use crate::workload::Workload;
 

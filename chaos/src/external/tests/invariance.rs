@@ -16,10 +16,10 @@ use crate::bench::store::SyntheticLoad;
 use crate::external::check::{self, Context, judge_operations};
 use crate::external::import::{self, Request};
 use crate::external::{OpHistory, export, read};
-use crate::history::export::Format;
-use crate::history::{HistoryWriter, Line, Phase};
 use crate::plan::Plan;
-use crate::result::{RunResult, Verdict};
+use crate::saved::history::export::Format;
+use crate::saved::history::{HistoryWriter, Line, Phase};
+use crate::saved::result::{RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::{JepsenWorkload, Model, OpKind, Outcome, Return, Workload};
 
@@ -161,7 +161,7 @@ fn checked(text: &str, model: Model, claim: Claim) -> RunResult {
     checked.result
 }
 
-fn outcomes(result: &RunResult) -> Vec<(&str, crate::result::Outcome)> {
+fn outcomes(result: &RunResult) -> Vec<(&str, crate::saved::result::Outcome)> {
     let checks = result.checks.iter();
     checks
         .map(|check| (&*check.property, check.outcome))
@@ -182,7 +182,7 @@ fn verdict_of_export(model: Model, claim: Claim, seed: u64) -> Verdict {
     assert_eq!(outcomes(&first), outcomes(&again), "{case}");
     for check in &again.checks {
         let is_inconclusive =
-            outcome(&whole, &check.property) == Some(crate::result::Outcome::Inconclusive);
+            outcome(&whole, &check.property) == Some(crate::saved::result::Outcome::Inconclusive);
         assert!(!is_inconclusive || again.verdict != Verdict::Pass, "{case}");
     }
     again.verdict

@@ -4,9 +4,9 @@ use paxosctl_faults::link::{LinkFault, Rule, Side};
 
 use super::faults::{add_action, kill, kill_during};
 use super::{SyntheticRun, synthetic_run};
-use crate::history::{FaultStep, Line};
-use crate::record::{Digests, Removal, ShardDigests};
-use crate::result::Verdict;
+use crate::saved::history::{FaultStep, Line};
+use crate::saved::record::{Digests, Removal, ShardDigests};
+use crate::saved::result::Verdict;
 use crate::system::Claim;
 use crate::under_test::{Action, NodeChange};
 use crate::workload::{Model, Outcome};

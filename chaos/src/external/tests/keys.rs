@@ -5,9 +5,9 @@ use paxosctl_judge::workloads::{self, FinalReads, Verdict as Found};
 use super::{SyntheticRun, outcome, synthetic_run, violated};
 use crate::external::check::{Context, judge_context};
 use crate::external::{export, import};
-use crate::history::Line;
-use crate::history::export::Format;
-use crate::result::{Outcome, RunResult, Verdict};
+use crate::saved::history::Line;
+use crate::saved::history::export::Format;
+use crate::saved::result::{Outcome, RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::{Model, Workload};
 

@@ -1,8 +1,8 @@
 //! Tests of the limits that a plan sets on acknowledgements, messages and the visibility of writes.
 
 use super::{outcome, synthetic_run};
-use crate::history::Line;
-use crate::result::Outcome;
+use crate::saved::history::Line;
+use crate::saved::result::Outcome;
 use crate::system::Claim;
 use crate::under_test::MessageCounts;
 use crate::workload::Model;

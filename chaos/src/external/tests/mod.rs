@@ -39,7 +39,7 @@ mod workloads;
 pub(crate) use script::{SyntheticRun, check_script, synthetic_run};
 pub(crate) use store::StoreBug;
 
-use crate::result::{Outcome, RunResult};
+use crate::saved::result::{Outcome, RunResult};
 
 /// The names of the checks that are violated, in their order.
 pub(crate) fn violated(result: &RunResult) -> Vec<&str> {

@@ -7,9 +7,9 @@ use serde_json::json;
 
 use super::faults::add_action;
 use super::{SyntheticRun, synthetic_run};
-use crate::history::{FaultStep, Line};
-use crate::record::{ClientOutage, SidecarState};
-use crate::result::{Outcome, RunResult};
+use crate::saved::history::{FaultStep, Line};
+use crate::saved::record::{ClientOutage, SidecarState};
+use crate::saved::result::{Outcome, RunResult};
 use crate::system::Claim;
 use crate::under_test::{Action, NodeChange};
 use crate::workload::{self, Model, OpKind, Operation};

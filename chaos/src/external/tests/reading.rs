@@ -9,7 +9,7 @@ use super::synthetic_run;
 use crate::external::OpHistory;
 use crate::external::read::HistoryBuilder;
 use crate::external::{check, read};
-use crate::history::{self, HistoryEnding, HistoryWriter, Line};
+use crate::saved::history::{self, HistoryEnding, HistoryWriter, Line};
 use crate::system::Claim;
 use crate::workload::{Call, Model, OpKind, Operation, Outcome, Return};
 

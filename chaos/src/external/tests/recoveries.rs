@@ -7,9 +7,9 @@ use serde_json::json;
 
 use super::faults::kill;
 use super::{SyntheticRun, outcome, synthetic_run};
-use crate::history::Line;
 use crate::report::TerminalStyle;
-use crate::result::{Outcome, Verdict};
+use crate::saved::history::Line;
+use crate::saved::result::{Outcome, Verdict};
 use crate::system::Claim;
 use crate::under_test::Readiness;
 use crate::workload::Model;

@@ -66,8 +66,8 @@ fn build_run(model: Model, ops: &[RandomOp], unique: bool) -> SyntheticRun {
     run
 }
 
-fn is_violated(result: &crate::result::RunResult, property: &str) -> bool {
-    outcome(result, property) == Some(crate::result::Outcome::Violated)
+fn is_violated(result: &crate::saved::result::RunResult, property: &str) -> bool {
+    outcome(result, property) == Some(crate::saved::result::Outcome::Violated)
 }
 
 /// The elements that a read returned.

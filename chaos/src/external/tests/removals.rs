@@ -5,8 +5,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::export::recheck_export;
 use super::{synthetic_run, violated};
-use crate::history::export::Format;
-use crate::result::{Outcome, Verdict};
+use crate::saved::history::export::Format;
+use crate::saved::result::{Outcome, Verdict};
 use crate::system::Claim;
 use crate::workload::Model;
 

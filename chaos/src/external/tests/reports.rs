@@ -5,9 +5,9 @@ use serde_json::{Value as Json, json};
 
 use super::{SyntheticRun, synthetic_run, violated};
 use crate::external::{check, timeline};
-use crate::history::Line;
 use crate::report::{TerminalStyle, Timeline};
-use crate::result::RunResult;
+use crate::saved::history::Line;
+use crate::saved::result::RunResult;
 use crate::system::Claim;
 use crate::under_test::LinkHits;
 use crate::workload::{Model, OpKind, Operation, Outcome};
@@ -192,7 +192,7 @@ fn a_missing_violation_is_one_failure_in_junit() {
     run.plan.expect.violated = vec!["lost".to_owned(), "lost or doubled".to_owned()];
     let result = run.check();
     assert_eq!(result.reasons.len(), 1, "{:?}", result.reasons);
-    let junit = crate::result::RunResult::junit_of([("plan", &result)]);
+    let junit = crate::saved::result::RunResult::junit_of([("plan", &result)]);
     assert_eq!(junit.matches("<failure").count(), 1, "{junit}");
 }
 

@@ -2,8 +2,8 @@
 
 use super::faults::add_action;
 use super::{SyntheticRun, synthetic_run};
-use crate::history::FaultStep;
 use crate::plan::roles_tests::{SHARDED, plan};
+use crate::saved::history::FaultStep;
 use crate::system::Claim;
 use crate::under_test::{Action, NodeChange};
 use crate::workload::Model;
@@ -69,7 +69,7 @@ fn reports_show_each_server_with_its_role() {
     let history = run.parsed_history();
     let context = crate::external::check::Context::new(&history, &run.plan);
     let result = crate::external::check::judge_context(&context);
-    let saved = crate::result::RunResult::from_json(&result.json()).expect("a result");
+    let saved = crate::saved::result::RunResult::from_json(&result.json()).expect("a result");
     assert!(
         saved.markdown().contains("| s7 | data.2 |"),
         "{}",

@@ -21,9 +21,9 @@ use std::time::Duration;
 use serde_json::Value as Json;
 
 use crate::external::{OpHistory, check, read};
-use crate::history::{HistoryWriter, Line, Phase, RunHeader, VERSION};
 use crate::plan::{Cluster, Expect, Plan};
-use crate::result::RunResult;
+use crate::saved::history::{HistoryWriter, Line, Phase, RunHeader, VERSION};
+use crate::saved::result::RunResult;
 use crate::system::{Claim, Command, Description, ServerSpec, System};
 use crate::workload::{Call, Model, OpKind, Operation, Outcome, Return};
 
@@ -37,7 +37,7 @@ pub(crate) struct SyntheticRun {
     pub final_ms: u64,
     /// The end of the traffic, unless it is just before the final reads.
     pub heal_ms: Option<u64>,
-    pub circumstances: crate::record::Circumstances,
+    pub circumstances: crate::saved::record::Circumstances,
 }
 
 /// Checks the run that a script describes.

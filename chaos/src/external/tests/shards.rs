@@ -2,8 +2,8 @@
 
 use super::faults::kill;
 use super::{SyntheticRun, outcome, synthetic_run};
-use crate::history::Line;
-use crate::result::{Outcome, Verdict};
+use crate::saved::history::Line;
+use crate::saved::result::{Outcome, Verdict};
 use crate::system::{Claim, System};
 use crate::under_test::Readiness;
 use crate::workload::Model;

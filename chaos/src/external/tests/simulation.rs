@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{SyntheticRun, outcome, synthetic_run};
-use crate::result::{
+use crate::saved::result::{
     CheckResult, InconclusiveCause, Outcome, Replay, RunResult, Simulation, SimulationGap,
     Throttling, Verdict,
 };

@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::faults::kill;
 use super::recoveries::adds;
 use super::{SyntheticRun, outcome, synthetic_run};
-use crate::history::Line;
-use crate::record::CpuWait;
-use crate::result::{Outcome, RunResult};
+use crate::saved::history::Line;
+use crate::saved::record::CpuWait;
+use crate::saved::result::{Outcome, RunResult};
 use crate::system::Claim;
 use crate::workload::Model;
 

@@ -283,7 +283,7 @@ proptest! {
                 reason.ends_with("tested: nothing was acknowledged")
                     || MODELS[index] == Model::Queue && reason.ends_with("had to be in a final read")
             });
-            prop_assert!(is_untested || lost != Some(crate::result::Outcome::Inconclusive), "{:?}", result.reasons);
+            prop_assert!(is_untested || lost != Some(crate::saved::result::Outcome::Inconclusive), "{:?}", result.reasons);
         }
     }
 }

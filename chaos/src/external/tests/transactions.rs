@@ -3,8 +3,8 @@
 use paxosctl_judge::txn::Level;
 
 use super::{outcome, synthetic_run, violated};
-use crate::history::Line;
-use crate::result::{Outcome, RunResult};
+use crate::saved::history::Line;
+use crate::saved::result::{Outcome, RunResult};
 use crate::system::Claim;
 use crate::workload::Model;
 

@@ -4,8 +4,8 @@ use paxosctl_judge::workloads::SessionOrder;
 
 use super::recoveries::adds;
 use super::{SyntheticRun, synthetic_run, violated};
-use crate::record::UnmatchedAnswer;
-use crate::result::{ReasonCode, RunResult, Verdict};
+use crate::saved::record::UnmatchedAnswer;
+use crate::saved::result::{ReasonCode, RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::Model;
 

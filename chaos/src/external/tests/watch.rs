@@ -7,10 +7,10 @@ use serde_json::{Value as Json, json};
 
 use super::{SyntheticRun, check_script, outcome, synthetic_run, violated};
 use crate::external::{export, import};
-use crate::history::Line;
-use crate::history::export::Format;
-use crate::record::CpuWait;
-use crate::result::{InconclusiveCause, Outcome, RunResult, Verdict};
+use crate::saved::history::Line;
+use crate::saved::history::export::Format;
+use crate::saved::record::CpuWait;
+use crate::saved::result::{InconclusiveCause, Outcome, RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::{self, Call, Model, OpKind, Operation, Return, Workload, watch};
 

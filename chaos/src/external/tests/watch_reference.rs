@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
 use super::{check_script, outcome};
-use crate::result::Outcome;
+use crate::saved::result::Outcome;
 use crate::system::Claim;
 use crate::workload::Model;
 

@@ -4,9 +4,9 @@ use paxosctl_judge::workloads::SessionOrder;
 
 use super::{SyntheticRun, synthetic_run};
 use crate::external::export;
-use crate::history::Line;
-use crate::history::export::Format;
-use crate::result::Outcome;
+use crate::saved::history::Line;
+use crate::saved::history::export::Format;
+use crate::saved::result::Outcome;
 use crate::system::Claim::{self, AtLeastOnce, Durable, Fenced, Linearizable};
 use crate::workload::Model::{self, Bank, LongFork, Mutex, Queue, Set, UniqueIds};
 

@@ -29,7 +29,6 @@ pub struct Scaffold {
 
 /// A Compose project, and the choices that make a system of it. Paths are relative to the working directory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ComposeProject {
     /// The Compose files, merged in this order.
     pub files: Vec<PathBuf>,

@@ -84,7 +84,7 @@ fn options(plan: &Plan) -> String {
 }
 
 /// The parts of a plan's text from which generated plans are assembled.
-pub(crate) struct Parts {
+pub struct Parts {
     pub system: String,
     /// The entries of `cluster`, and the items of `traffic` and `faults`.
     pub cluster: String,
@@ -106,7 +106,7 @@ impl Parts {
 }
 
 /// Emits a section, or nothing if it is empty.
-pub(crate) fn section(key: &str, lines: &str) -> String {
+pub fn section(key: &str, lines: &str) -> String {
     match lines {
         "" => String::new(),
         lines => format!("{key}:\n{lines}"),

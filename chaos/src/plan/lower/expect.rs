@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Lowering;
-use crate::check_spec::CheckSpec;
+use crate::check::spec::CheckSpec;
 use crate::plan::error::did_you_mean;
 use crate::plan::expect::{EXPECTATIONS, ExpectationType, Limits, MAY_VIOLATE};
 use crate::plan::raw::{KeyMap, RawEntry};

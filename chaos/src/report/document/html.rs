@@ -15,7 +15,7 @@ pub(in crate::report) type Linker<'a> = &'a dyn Fn(&Path) -> Option<PathBuf>;
 
 impl Document {
     /// A page in the design of a run's page.
-    pub(in crate::report) fn html(&self, link: Linker) -> String {
+    pub fn html(&self, link: Linker) -> String {
         let (class, label, facts) = (
             self.headline.verdict.tone().class(),
             self.headline.label,

@@ -3,7 +3,7 @@
 use super::{Block, Blocks, Document, Value};
 use crate::report::table::{ReportTable, TableCell, Tone};
 use crate::report::text::{count, sanitize};
-use crate::result::Verdict;
+use crate::saved::result::Verdict;
 
 /// The width of a code block on most repository hosts, in columns.
 const WIDTH: usize = 100;
@@ -12,7 +12,7 @@ const NOTICE_BYTES: usize = 120;
 
 impl Document {
     /// A well-formed document that omits the blocks which do not fit, with a notice. Empty if not even the verdict fits.
-    pub(in crate::report) fn markdown(&self, max_bytes: usize) -> String {
+    pub fn markdown(&self, max_bytes: usize) -> String {
         let command = code_block("sh", &sanitize(&self.command));
         let mut page = MarkdownWriter::new(max_bytes.saturating_sub(command.len()));
         let (mark, label) = (mark(self.headline.verdict), self.headline.label);

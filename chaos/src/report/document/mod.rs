@@ -4,16 +4,16 @@
 
 pub(super) mod html;
 pub(super) mod markdown;
-pub(super) mod terminal;
+pub mod terminal;
 
 use std::path::PathBuf;
 
 use super::table::{ReportTable, Tone};
-use crate::result::Verdict;
+use crate::saved::result::Verdict;
 
 /// A document's level of detail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Verbosity {
+pub enum Verbosity {
     /// The verdict, its evidence and the next command, on one screen.
     Brief,
     /// Everything, with long tables cut.
@@ -33,7 +33,7 @@ impl Verbosity {
 }
 
 /// A terminal shows the body first, so that the verdict stays on the screen. The other formats begin with the verdict.
-pub(super) struct Document {
+pub struct Document {
     pub headline: Headline,
     /// The reasons for the verdict.
     pub summary: Blocks,
@@ -44,7 +44,7 @@ pub(super) struct Document {
     pub command: String,
 }
 
-pub(super) struct Headline {
+pub struct Headline {
     pub verdict: Verdict,
     pub label: &'static str,
     /// The first names the subject.
@@ -54,7 +54,7 @@ pub(super) struct Headline {
 }
 
 #[derive(Default)]
-pub(super) struct Blocks(Vec<Block>);
+pub struct Blocks(Vec<Block>);
 
 /// Monospace lines for a given width.
 type Drawer = Box<dyn Fn(usize) -> Vec<(Tone, String)>>;
@@ -92,7 +92,7 @@ enum Block {
     },
 }
 
-pub(super) enum Value {
+pub enum Value {
     Text(String),
     /// Stays on one line, so that it can be copied.
     Command(String),

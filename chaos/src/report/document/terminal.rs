@@ -42,7 +42,7 @@ pub fn wrap_text(text: &str, indent: usize, columns: usize) -> String {
 
 impl Document {
     /// The body, and then the [`Document::ending`].
-    pub(in crate::report) fn terminal(&self, style: TerminalStyle) -> String {
+    pub fn terminal(&self, style: TerminalStyle) -> String {
         let gap = if self.body.is_empty() { "" } else { "\n" };
         self.body.terminal(style) + gap + &self.ending(style)
     }
@@ -93,7 +93,7 @@ impl Blocks {
     }
 
     /// The text that another format quotes.
-    pub(in crate::report) fn plain_text(&self) -> String {
+    pub fn plain_text(&self) -> String {
         self.terminal(TerminalStyle {
             width: None,
             colour: false,

@@ -7,7 +7,7 @@ use crate::passwords::Passwords;
 use crate::plan::Plan;
 
 /// The source text of a plan, with the passwords of the run saved in `dir` masked.
-pub(in crate::report) fn masked_plan(dir: &Path, plan: &Path) -> Option<String> {
+pub fn masked_plan(dir: &Path, plan: &Path) -> Option<String> {
     let resolved = fs::read(dir.join("plan.json")).unwrap_or_default();
     let mut passwords = Passwords::new();
     if let Ok(Plan { system, .. }) = Plan::from_json(&resolved)

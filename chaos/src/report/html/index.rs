@@ -9,7 +9,7 @@ use crate::report::notes::changed_timing;
 use crate::report::phrases;
 use crate::report::real_vs_sim::{COMPARISON_HEADER, compare_modes};
 use crate::report::text::count;
-use crate::result::{Reason, RunResult, Verdict};
+use crate::saved::result::{Reason, RunResult, Verdict};
 
 /// Renders one row per run, failures first, each with a link to its own page.
 pub fn html_index<'a>(runs: impl IntoIterator<Item = (&'a RunResult, &'a str)>) -> String {

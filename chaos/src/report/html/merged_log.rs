@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::report::logs::{LogLine, Logs, Severity, Source, fair_share};
 use crate::report::text::grouped;
-use crate::result::KeyEvent;
+use crate::saved::result::KeyEvent;
 
 /// Limit on the lines that a page embeds.
 const MAX_BYTES: u64 = 2 << 20;

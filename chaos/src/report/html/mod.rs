@@ -20,10 +20,10 @@ use super::table::{ReportTable, all_tables};
 use super::text::{grouped, sanitize};
 use super::timeline::Timeline;
 use crate::fnv::fnv1a;
-use crate::result::{CheckResult, KeyEvent, Latency, Loss, RunResult, Verdict, titled};
+use crate::saved::result::{CheckResult, KeyEvent, Latency, Loss, RunResult, Verdict, titled};
 use merged_log::MergedLog;
 
-pub(super) use attachments::masked_plan;
+pub use attachments::masked_plan;
 pub use index::html_index;
 pub use tables::{HtmlCell, HtmlTables, Section, html_of_tables};
 pub(super) use tables::{relative_url, static_page, table_markup};
@@ -306,7 +306,10 @@ fn damage_views(result: &RunResult) -> Vec<DamageView> {
         let example = example.map(|violation| {
             // Any quoted line of a process may give the cause.
             let quotes_output = check.property == "converged"
-                || matches!(violation.kind, crate::result::ViolationKind::Exit { .. });
+                || matches!(
+                    violation.kind,
+                    crate::saved::result::ViolationKind::Exit { .. }
+                );
             let lines = violation.message.lines();
             lines
                 .take(if quotes_output { usize::MAX } else { 2 })

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::{STYLE, escaped, fill};
 use crate::report::table::Tone;
 use crate::report::text::sanitize;
-use crate::result::Verdict;
+use crate::saved::result::Verdict;
 
 const PAGE: &str = include_str!("page/index.html");
 

@@ -6,7 +6,7 @@ use super::ascii::render_ascii;
 use super::{HistoryReport, html, phrases};
 use crate::report::document::{Blocks, Document, Headline, Verbosity, plain_lines};
 use crate::report::table::{ReportTable, Tone};
-use crate::result;
+use crate::saved::result;
 
 /// `lead` are the lines about the damage.
 pub(super) fn linearizability(

@@ -22,7 +22,7 @@ use super::document::terminal::TerminalStyle;
 use super::document::{Document, Verbosity};
 use super::junit::{Suite, seconds};
 use super::run::pretty_json;
-use crate::result::{self, Damage};
+use crate::saved::result::{self, Damage};
 
 /// The result of a linearizability check, with its input and budget.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -8,7 +8,7 @@ use paxosctl_judge::workloads::Amount;
 
 use super::HistoryReport;
 use crate::report::text::{self, count, sanitize, time};
-use crate::result::ReasonCode;
+use crate::saved::result::ReasonCode;
 
 pub fn verdict(judgement: &Judgement) -> &'static str {
     match judgement.verdict {

@@ -13,8 +13,8 @@ use crate::report::document::{Blocks, Document, Headline, Verbosity};
 use crate::report::run::pretty_json;
 use crate::report::table::Tone;
 use crate::report::text::{count, lines, time};
-use crate::result::anomalies::{anomaly_amount, explain_example};
-use crate::result::{self, Damage};
+use crate::saved::result::anomalies::{anomaly_amount, explain_example};
+use crate::saved::result::{self, Damage};
 
 /// The result of an isolation check, with its input.
 #[derive(Debug, Clone, Serialize)]

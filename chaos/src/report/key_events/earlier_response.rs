@@ -7,7 +7,7 @@ use super::{event, log_event};
 use crate::name::server_of;
 use crate::report::logs::Logs;
 use crate::report::text::time;
-use crate::result::{KeyEvent, KeyEventKind, OperationRow, Violation};
+use crate::saved::result::{KeyEvent, KeyEventKind, OperationRow, Violation};
 use crate::workload::Outcome;
 
 /// The operation's response, and the last line that its server logged while it was pending.

@@ -6,8 +6,8 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::fnv::fnv1a;
-use crate::history::output_index::starts_stack_trace;
 use crate::report::text::truncate;
+use crate::saved::history::output_index::starts_stack_trace;
 
 /// Longer lines are truncated.
 const MAX_CHARS: usize = 500;
@@ -26,7 +26,7 @@ const ORIGIN_KEYS: [&str; 4] = ["caller", "logger", "source", "stacktrace"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Severity {
+pub enum Severity {
     Debug,
     Info,
     Warning,
@@ -34,7 +34,7 @@ pub(crate) enum Severity {
 }
 
 #[derive(Debug)]
-pub(crate) struct Message {
+pub struct Message {
     /// Sanitized, and without the line's own timestamp.
     pub text: String,
     /// The length of the text before the fields of a structured line.

@@ -15,10 +15,10 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::text::sanitize;
-use crate::history::output_index::{IndexEntry, began_us, read_index};
-use crate::result::RunResult;
+use crate::saved::history::output_index::{IndexEntry, began_us, read_index};
+use crate::saved::result::RunResult;
 use message::Message;
-pub(crate) use message::Severity;
+pub use message::Severity;
 
 /// Bytes read from all logs of a violated run, and of any other run.
 const MAX_BYTES_IF_VIOLATED: u64 = 24 << 20;
@@ -29,7 +29,7 @@ const MIN_BYTES_PER_LINE: u64 = 48;
 const LINE_REST_BYTES: u64 = 8 << 10;
 
 #[derive(Debug, Default)]
-pub(crate) struct Logs {
+pub struct Logs {
     pub sources: Vec<Source>,
     /// In time order.
     pub lines: Vec<LogLine>,
@@ -39,7 +39,7 @@ pub(crate) struct Logs {
 
 /// One log file.
 #[derive(Debug, Serialize)]
-pub(crate) struct Source {
+pub struct Source {
     pub node: String,
     /// `s1`, or `s1/sentinel` for a named process.
     pub label: String,
@@ -48,7 +48,7 @@ pub(crate) struct Source {
 }
 
 #[derive(Debug)]
-pub(crate) struct LogLine {
+pub struct LogLine {
     /// Negative before the run.
     pub at_us: i64,
     /// Index in [`Logs::sources`].

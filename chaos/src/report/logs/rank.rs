@@ -151,13 +151,13 @@ fn candidates<'a>(logs: &'a Logs, course: &Course) -> Vec<Pick<'a>> {
 impl LogLine {
     /// A score for wording that suggests harm to data or a change of role. Negative for routine lines. Also returns whether it
     /// is about data.
-    pub(crate) fn interest(&self) -> (f64, bool) {
+    pub fn interest(&self) -> (f64, bool) {
         let (score, term) = content(self);
         (score, DATA_TERMS.split(',').any(|it| Some(it) == term))
     }
 
     /// Whether the line is about stored or replicated data, rather than connections or elections.
-    pub(crate) fn concerns_state(&self) -> bool {
+    pub fn concerns_state(&self) -> bool {
         let text = searchable(self.message.headline());
         mention(&text, DATA_TERMS)
             .or(mention(&text, STATE_TERMS))

@@ -12,11 +12,11 @@ use super::*;
 use crate::chat::check::support::*;
 use crate::fault::tests::parse_spec;
 use crate::fault::{FaultSpec, Partition};
-use crate::history::{FaultStep, Line};
-use crate::result::{
+use crate::saved::history::{FaultStep, Line};
+use crate::saved::result::upgrade::{parse_reason, restore};
+use crate::saved::result::{
     ErrorRow, KeyEvent, KeyEventKind, Outcome, Reason, RunResult, Verdict, WindowRow,
 };
-use crate::stored::result::{parse_reason, restore};
 use crate::under_test::{Action, NodeChange};
 
 const PLAIN: TerminalStyle = TerminalStyle {
@@ -485,10 +485,13 @@ fn time_as_leader_names_its_key_and_skips_other_shards() {
     let mut result = result(&passing());
     result.system = Some("sharded".to_owned());
     result.replicas[0].led_us = Some(2_000_000);
-    let shards = result.replicas.iter().map(|row| crate::result::GroupRow {
-        name: row.server.clone(),
-        servers: vec![row.server.clone()],
-    });
+    let shards = result
+        .replicas
+        .iter()
+        .map(|row| crate::saved::result::GroupRow {
+            name: row.server.clone(),
+            servers: vec![row.server.clone()],
+        });
     result.groups = shards.collect();
     result.leader_keys.insert("s1".to_owned(), "k0".to_owned());
     let rows = super::table::replicas(&result).rows;

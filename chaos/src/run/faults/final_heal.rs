@@ -8,11 +8,11 @@ use paxosctl_faults::link::Rule;
 use super::holds::Hold;
 use super::rules::target_names;
 use super::{ActionOrigin, InjectionId};
-use crate::history::{FaultStep, HEAL, Phase};
 use crate::name;
 use crate::plan::{Traffic, is_foreground_action};
-use crate::record::StepDelay;
 use crate::run::{Run, RunAbort, Task};
+use crate::saved::history::{FaultStep, HEAL, Phase};
+use crate::saved::record::StepDelay;
 use crate::under_test::Action;
 
 /// Maximum time that a client may take to leave after the final heal.

@@ -9,7 +9,7 @@ use paxosctl_faults::host::HostFaultRule;
 
 use super::{ActionOrigin, InjectionId, Run};
 use crate::fault::DiskDamage;
-use crate::history::{FaultStep, micros};
+use crate::saved::history::{FaultStep, micros};
 use crate::under_test::{Action, NodeChange};
 
 /// The active disk and clock faults.

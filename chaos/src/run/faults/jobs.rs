@@ -1,8 +1,8 @@
 //! Executes actions on nodes as jobs, which the run loop polls. An action enters the history when it has ended.
 
 use super::{ActionOrigin, InjectionId};
-use crate::history::micros;
 use crate::run::{Run, Task};
+use crate::saved::history::micros;
 use crate::schedule::order::{Stage, share_node};
 use crate::under_test::{Action, ExitStatus, NodeChange, RunningAction};
 

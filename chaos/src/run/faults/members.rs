@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use super::{ActionOrigin, Run};
 use crate::fault::MembersChange;
-use crate::history::{ActionLine, micros};
 use crate::plan::Fault;
 use crate::run::Task;
+use crate::saved::history::{ActionLine, micros};
 use crate::under_test::{Action, NodeChange, Observation};
 
 /// Membership changes in progress, by server.

@@ -32,8 +32,8 @@ pub(super) use target::TargetSearch;
 
 use super::{Progress, Run, Task};
 use crate::fault::FaultEffect;
-use crate::history::{ActionLine, FaultStep, Line, micros};
-use crate::record::PresumedLeader;
+use crate::saved::history::{ActionLine, FaultStep, Line, micros};
+use crate::saved::record::PresumedLeader;
 use crate::schedule::{ResolveError, ResolvedTarget, derive_seed};
 use crate::under_test::{Action, NodeChange};
 

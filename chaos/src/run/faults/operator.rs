@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use super::removals::Absence;
 use super::{ActionOrigin, InjectionId, Run};
-use crate::history::{FaultStep, Line, micros};
-use crate::record::Removal;
 use crate::run::{Progress, RunAbort, Task, TimeLimit};
+use crate::saved::history::{FaultStep, Line, micros};
+use crate::saved::record::Removal;
 use crate::system::{Membership, Operator};
 use crate::under_test::{Action, CommandId, CommandResult, NodeChange, OperatorBackend};
 

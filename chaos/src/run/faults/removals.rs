@@ -17,10 +17,10 @@ use std::time::Duration;
 use super::operator::RETRY_PAUSE;
 use super::{ActionOrigin, InjectionId, Job, Run};
 use crate::fault::FaultEffect;
-use crate::history::{FaultStep, micros};
 use crate::name::server_of;
 use crate::plan::Fault;
-use crate::record::Removal;
+use crate::saved::history::{FaultStep, micros};
+use crate::saved::record::Removal;
 use crate::system::Membership;
 use crate::under_test::{Action, Crash, ExitStatus, NodeChange};
 

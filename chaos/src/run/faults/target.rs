@@ -7,9 +7,9 @@ use std::time::Duration;
 use super::InjectionId;
 use crate::fault::NodeSelector;
 use crate::name::server_of;
-use crate::record::PresumedLeader;
 use crate::run::Run;
 use crate::run::leader_doubt::LeaderDoubt;
+use crate::saved::record::PresumedLeader;
 use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
 use crate::under_test::{Backend, JobId, ServerQuery};
 

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::external;
-use crate::history::HistoryWriter;
-use crate::result::Outcome as Judged;
+use crate::saved::history::HistoryWriter;
+use crate::saved::result::Outcome as Judged;
 use crate::under_test::{ClientBackend, Delivery, Readiness};
 use crate::workload::watch::LastAcks;
 use crate::workload::{Call, OpKind, Operation, Outcome, Return};

@@ -1,6 +1,6 @@
 //! Formats a history action as one short line.
 
-use crate::history::{ActionLine, FaultStep};
+use crate::saved::history::{ActionLine, FaultStep};
 use crate::under_test::{Action, NodeChange};
 
 pub(super) fn action_text(line: &ActionLine) -> String {

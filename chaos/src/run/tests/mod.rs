@@ -12,9 +12,9 @@ use std::path::Path;
 
 use super::fake::{FakeBackend, id};
 use super::*;
-use crate::checker;
-use crate::history::{ActionLine, FaultStep};
+use crate::check::checker;
 use crate::plan;
+use crate::saved::history::{ActionLine, FaultStep};
 use crate::under_test::{Action, ExecutionMode, NodeChange};
 use format::action_text;
 use paxosctl_faults::ServerId;

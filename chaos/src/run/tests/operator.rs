@@ -8,9 +8,9 @@ use serde_json::json;
 
 use super::*;
 use crate::external;
-use crate::history::HistoryWriter;
-use crate::record::CpuWait;
-use crate::result::{Outcome as Judged, Verdict};
+use crate::saved::history::HistoryWriter;
+use crate::saved::record::CpuWait;
+use crate::saved::result::{Outcome as Judged, Verdict};
 use crate::system::Rejoin;
 use crate::under_test::{CommandId, CommandResult, Delivery, OperatorBackend, Readiness};
 use crate::workload::{Call, OpKind, Operation, Outcome, Return};

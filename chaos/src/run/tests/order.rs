@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::fault::FaultEffect;
-use crate::record::{PlanStep, StepDelay};
+use crate::saved::record::{PlanStep, StepDelay};
 
 const SYSTEM: &str = "{servers: {start: kv, ready: {tcp: 1}}, clients: {run: client}, position: {run: lsn}, \
     do: {backup: backup, compact: {run: compact, safe: any}}}";
@@ -162,7 +162,7 @@ fn the_final_heal_waits_only_for_the_action_that_ends_the_plan() {
         let faults = format!("{{at: 1s, kill: s2}}, {{{last}}}");
         assert_eq!(starts(&faults), format!("1000 f1 kill, {expected}"));
         let actions = run_slowly(&faults, 1500).2;
-        let healed_us = crate::history::injections(&actions)[0].healed_us();
+        let healed_us = crate::saved::history::injections(&actions)[0].healed_us();
         assert_eq!(healed_us == Some(9_000_000), !last.contains("9s"));
     }
 }

@@ -1,7 +1,7 @@
 //! Link faults of an isolated cluster: the switch applies packet-level rules, and the nodes apply message-level rules
 //! as usual.
 
-use paxosctl_engine::history::micros;
+use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::under_test::{Backend, BackendError, Observation};
 use paxosctl_faults::link::{LinkRules, Rule};
 

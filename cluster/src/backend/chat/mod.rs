@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use paxosctl_engine::fault::MembersChange;
 use paxosctl_engine::plan::Load;
-use paxosctl_engine::record::{Circumstances, CpuWait};
+use paxosctl_engine::saved::record::{Circumstances, CpuWait};
 use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Delivery, ExecutionMode, ExitStatus, ExpectedExit,
     HostFaultTables, JobId, JobTable, NodeChange, Observation, Op, ServerDisks,
@@ -467,7 +467,7 @@ impl Backend for ChatBackend {
         }
         let ready_us = self
             .ready
-            .map_or(u64::MAX, paxosctl_engine::history::micros);
+            .map_or(u64::MAX, paxosctl_engine::saved::history::micros);
         std::mem::swap(observed, &mut self.inbox);
         for observation in observed {
             if let Observation::Node { event, .. } = observation {

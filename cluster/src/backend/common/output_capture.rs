@@ -17,7 +17,7 @@ use memchr::memmem;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::pipe2;
-use paxosctl_engine::history::output_index::starts_stack_trace;
+use paxosctl_engine::saved::history::output_index::starts_stack_trace;
 use paxosctl_engine::under_test::reports_fault;
 
 use super::output_timestamps::TimestampIndex;

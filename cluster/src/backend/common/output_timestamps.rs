@@ -1,4 +1,4 @@
-//! Writes the timestamp index of an output log, in the format of [`paxosctl_engine::history::output_index`].
+//! Writes the timestamp index of an output log, in the format of [`paxosctl_engine::saved::history::output_index`].
 
 use std::fs::File;
 use std::io;
@@ -6,8 +6,10 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_engine::history::micros;
-use paxosctl_engine::history::output_index::{IndexEntry, index_path, read_index, start_time_path};
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::history::output_index::{
+    IndexEntry, index_path, read_index, start_time_path,
+};
 
 use crate::private_fs;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::record::{NameOutage, NewAddress};
+use paxosctl_engine::saved::record::{NameOutage, NewAddress};
 use paxosctl_engine::under_test::{BackendError, HostFaultTables};
 use paxosctl_faults::host::{AddressFault, FaultHit, HostFault, HostFaultRule};
 use paxosctl_hosts::internal::{LookupFault, set_directory, take_lookup_hits};

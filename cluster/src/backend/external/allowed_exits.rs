@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use paxosctl_engine::name::server_of;
-use paxosctl_engine::record::AllowedExit;
+use paxosctl_engine::saved::record::AllowedExit;
 use paxosctl_engine::under_test::{Action, Backend, NodeChange};
 
 use super::ExternalBackend;

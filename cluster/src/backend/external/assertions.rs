@@ -23,8 +23,8 @@ use std::time::Duration;
 use nix::libc;
 use nix::unistd::{Whence, lseek};
 use paxosctl_engine::name::client_dir_name;
-use paxosctl_engine::record::{AssertionRecord, Fact, UnreadAssertions, read_assertion};
-use paxosctl_engine::result::{AssertionKind, AssertionStatus};
+use paxosctl_engine::saved::record::{AssertionRecord, Fact, UnreadAssertions, read_assertion};
+use paxosctl_engine::saved::result::{AssertionKind, AssertionStatus};
 use paxosctl_hosts::{Access, Host, HostSpec, Mount, RootFs, remove_all};
 use paxosctl_text::truncate;
 

@@ -1,7 +1,7 @@
 //! Clock skew of servers, set by the plan or by faults. A clock belongs to its server and keeps running while that is
 //! down.
 
-use paxosctl_engine::record::{ClockGaps, Fact};
+use paxosctl_engine::saved::record::{ClockGaps, Fact};
 use paxosctl_engine::under_test::NodeChange;
 use paxosctl_faults::host::ClockRate;
 use paxosctl_faults::host::{HostFault, HostFaultRule};

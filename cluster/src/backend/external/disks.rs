@@ -4,7 +4,7 @@ use std::io;
 
 use nix::sys::signal::Signal;
 use paxosctl_engine::fault::{DiskDamage, FilePattern, LogRegion, UnsyncedPolicy};
-use paxosctl_engine::record::CutWrite;
+use paxosctl_engine::saved::record::CutWrite;
 use paxosctl_engine::under_test::{
     Action, Crash, Flipped, LinkHits, LostData, NodeChange, Observation, ServerDisks,
     format_file_list,

@@ -6,10 +6,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::{FileActivity, Plan};
-use paxosctl_engine::record::{Circumstances, Occurrence};
-use paxosctl_engine::result::constant_words;
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::record::{Circumstances, Occurrence};
+use paxosctl_engine::saved::result::constant_words;
 use paxosctl_engine::system::{EventSource, PANIC_EVENT};
 use paxosctl_hosts::FileEvent;
 

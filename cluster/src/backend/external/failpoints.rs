@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use paxosctl_engine::fault::FaultEffect;
-use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::{Failpoint, Fault, Plan, Watch};
-use paxosctl_engine::record::ThreadHold;
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::record::ThreadHold;
 use paxosctl_engine::system::{EventSource, Release};
 use paxosctl_engine::under_test::HOLD_LIMIT;
 use paxosctl_sim::code::{self, Location, Reply, Request};

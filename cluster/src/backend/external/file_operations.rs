@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use paxosctl_engine::explore::FileOperationCount;
 use paxosctl_hosts::{FileEvent, FileOperation};
+use paxosctl_search::explore::FileOperationCount;
 
 /// Name of the saved counts, in the directory of a run's nodes.
 const FILE_NAME: &str = "file-operations.json";

@@ -5,7 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use paxosctl_engine::name::parse_link;
-use paxosctl_engine::record::{Fact, OtherPorts};
+use paxosctl_engine::saved::record::{Fact, OtherPorts};
 use paxosctl_engine::under_test::{BackendError, NodeChange, Observation};
 use paxosctl_faults::link::{LinkFault, LinkRules, Rule};
 

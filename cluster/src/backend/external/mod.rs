@@ -82,8 +82,10 @@ use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use paxosctl_engine::history::micros;
-use paxosctl_engine::record::{Circumstances, Fact, Record, RollCall, ShutdownCrash, SidecarState};
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::record::{
+    Circumstances, Fact, Record, RollCall, ShutdownCrash, SidecarState,
+};
 use paxosctl_engine::under_test::{Backend, HostFaultTables, JobTable, Observation, Readiness};
 use paxosctl_engine::workload::{Model, SharedKeys};
 use paxosctl_hosts::{Disk, Network, Recording};

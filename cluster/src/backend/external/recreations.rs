@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use paxosctl_engine::history::micros;
-use paxosctl_engine::record::Recreation;
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::record::Recreation;
 
 use crate::clients::creation::Creation;
 

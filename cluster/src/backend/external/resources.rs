@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::{Plan, Resource};
-use paxosctl_engine::record::{Uptime, Usage};
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::record::{Uptime, Usage};
 use paxosctl_engine::under_test::Backend;
 use paxosctl_sim::guest::is_simulated;
 

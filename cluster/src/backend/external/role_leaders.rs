@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::record::RoleLeader;
+use paxosctl_engine::saved::record::RoleLeader;
 use paxosctl_engine::system::{Command, Group};
 
 use super::exec::Exec;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::probe::{self, Target};
-use paxosctl_engine::record::{Answers, Attendance};
+use paxosctl_engine::saved::record::{Answers, Attendance};
 use paxosctl_engine::system::ClientRoute;
 use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::{Call, OpKind, Outcome, Return};

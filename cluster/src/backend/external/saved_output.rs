@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use memchr::{memchr, memmem, memrchr};
-use paxosctl_engine::history::output_index::read_index;
+use paxosctl_engine::saved::history::output_index::read_index;
 
 use crate::backend::common::output_capture::{ELISION_MARK, EscapeFilter, without_escapes};
 
@@ -93,7 +93,7 @@ impl SavedOutput {
 
 #[cfg(test)]
 mod tests {
-    use paxosctl_engine::history::output_index::index_path;
+    use paxosctl_engine::saved::history::output_index::index_path;
 
     use super::*;
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use paxosctl_engine::plan::{self, Cluster, Plan};
-use paxosctl_engine::record::UnmatchedAnswer;
+use paxosctl_engine::saved::record::UnmatchedAnswer;
 use paxosctl_engine::system::{Description, System};
 use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation, Op, observe};
 use paxosctl_engine::workload::{Model, Operation, Outcome, Return};

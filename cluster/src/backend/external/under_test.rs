@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use paxosctl_engine::plan::Watch;
-use paxosctl_engine::record::{Circumstances, CpuWait};
+use paxosctl_engine::saved::record::{Circumstances, CpuWait};
 use paxosctl_engine::under_test::{
     Action, Backend, BackendError, ClientBackend, Delivery, JobId, LeaderStatus, NodeChange,
     Observation, Op, OperatorBackend, ProbeBackend, RestartDoubt, ServerQuery, TriggerBackend,

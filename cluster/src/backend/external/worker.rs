@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use paxosctl_engine::history::micros;
-use paxosctl_engine::record::ClientOutage;
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::record::ClientOutage;
 use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::{ACCOUNTS, Call, Model, OpKind, Operation, Outcome, Return, watch};
 use paxosctl_hosts::{Network, Pid};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
-use paxosctl_engine::history::micros;
+use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::system::{MaelstromConfig, MaelstromWorkload};
 use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::{Call, OpKind, Operation, Outcome, Return};

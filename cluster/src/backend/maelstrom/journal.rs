@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use paxosctl_engine::chat::trace::{MessageOutcome, TraceEvent, TraceStep};
-use paxosctl_engine::history::micros;
+use paxosctl_engine::saved::history::micros;
 
 use super::message::Message;
 use super::network::RoutedMessage;

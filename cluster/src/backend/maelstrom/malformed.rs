@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_engine::stored::operation_error::{MALFORMED, RAISED};
+use paxosctl_engine::saved::history::operation_error::{MALFORMED, RAISED};
 use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::Outcome;
 

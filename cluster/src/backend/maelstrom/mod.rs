@@ -27,10 +27,10 @@ use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::time::TimeSpec;
-use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Load;
-use paxosctl_engine::record::{Circumstances, CpuWait};
 use paxosctl_engine::run::TimeLimit;
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::record::{Circumstances, CpuWait};
 use paxosctl_engine::system::{LogKind, MaelstromConfig};
 use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Delivery, JobId, JobTable, MessageCounts, NodeChange,

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use paxosctl_engine::report::HistoryReport;
-use paxosctl_engine::result::ReasonCode;
+use paxosctl_engine::saved::result::ReasonCode;
 use paxosctl_judge::linearizability::{self, Budget, Judgement, ModelOptions, Verdict};
 
 use super::exported::RunChecks;

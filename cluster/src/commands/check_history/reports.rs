@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use paxosctl_engine::report::Render;
-use paxosctl_engine::result::Damage;
 use paxosctl_engine::run::shell_quote;
+use paxosctl_engine::saved::result::Damage;
 use paxosctl_text::{escape_ci_commands, sanitize};
 use serde::Serialize;
 

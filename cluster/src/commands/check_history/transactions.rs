@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Instant;
 
 use paxosctl_engine::report::TransactionsReport;
-use paxosctl_engine::result::ReasonCode;
+use paxosctl_engine::saved::result::ReasonCode;
 use paxosctl_judge::txn::{self, Expected, Model, Verdict};
 
 use super::exported::RunChecks;

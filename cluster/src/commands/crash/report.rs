@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_engine::result::{CheckResult, Conclusion, Damage, ReasonCode, Violation};
+use paxosctl_engine::saved::result::{CheckResult, Conclusion, Damage, ReasonCode, Violation};
 use paxosctl_hosts::Condition;
 use paxosctl_judge::workloads::Amount;
 use paxosctl_text::sanitize;
@@ -263,7 +263,7 @@ fn describe(condition: Condition) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use paxosctl_engine::result::{InconclusiveCause, Outcome};
+    use paxosctl_engine::saved::result::{InconclusiveCause, Outcome};
 
     fn outcome(tried: &Exploration) -> Outcome {
         tried.check(|_| String::new()).outcome

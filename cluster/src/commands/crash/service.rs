@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use paxosctl_engine::history::Line;
+use paxosctl_engine::saved::history::Line;
 use paxosctl_engine::workload::Outcome;
 
 /// The operations since the last action of a fault.

@@ -8,9 +8,9 @@ use std::cmp::Reverse;
 use std::fs;
 use std::time::{Duration, Instant};
 
-use paxosctl_engine::report::{Finding, Origin};
-use paxosctl_engine::result::Explanation;
-use paxosctl_engine::shrink::FailureRate;
+use paxosctl_engine::saved::result::Explanation;
+use paxosctl_search::explore::summary::{Finding, Origin};
+use paxosctl_search::shrink::FailureRate;
 
 use super::super::shrink::{MinimizeOptions, SHRUNK_FILE, minimize_run, sample_rate};
 use super::session::Session;

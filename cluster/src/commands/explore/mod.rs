@@ -1,6 +1,6 @@
 //! `explore`: searches for violations with generated plans, and minimizes what it finds.
 //!
-//! [`paxosctl_engine::explore`] writes the plans and judges the results. This module runs them.
+//! [`paxosctl_search::explore`] writes the plans and judges the results. This module runs them.
 
 mod budget;
 pub(super) mod capacity;
@@ -17,13 +17,13 @@ mod storage;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use paxosctl_engine::explore::{Explorer, Subject};
-use paxosctl_engine::history::micros;
 use paxosctl_engine::plan;
 use paxosctl_engine::plan::shell_path;
-use paxosctl_engine::result::Verdict;
 use paxosctl_engine::run::image_options;
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::result::Verdict;
 use paxosctl_engine::system::{BuiltIn, builtin};
+use paxosctl_search::explore::{Explorer, Subject};
 use paxosctl_text::sanitize;
 
 use super::run::shard::system_checksum;

@@ -1,8 +1,8 @@
 //! Finds what this machine lacks before the first run, so that the search names it at once and does without it.
 
-use paxosctl_engine::explore::Facility;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::Release;
+use paxosctl_search::explore::Facility;
 
 use super::super::run::machine;
 use crate::backend::common::programs::missing_replacements;

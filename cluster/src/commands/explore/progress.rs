@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use paxosctl_engine::report::{Exploration, Finding};
+use paxosctl_search::explore::summary::{Exploration, Finding};
 use paxosctl_text::sanitize;
 use serde_json::{Value, json};
 

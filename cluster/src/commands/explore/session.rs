@@ -8,11 +8,12 @@ use std::task::Poll;
 use std::thread;
 use std::time::Duration;
 
-use paxosctl_engine::explore::{Explorer, PASSING_DIR, Scheduler, Trial};
-use paxosctl_engine::history::micros;
-use paxosctl_engine::report::{Confirmation, Ending, Exploration, leader_changes};
-use paxosctl_engine::result::{FailureSignature, RunResult, Verdict};
+use paxosctl_engine::report::leader_changes;
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::result::{FailureSignature, RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_search::explore::summary::{Confirmation, Ending, Exploration};
+use paxosctl_search::explore::{Explorer, PASSING_DIR, Scheduler, Trial};
 use paxosctl_sim::code::CoverageOptions;
 
 use super::super::run::deterministic::CoverageUse;

@@ -6,10 +6,10 @@
 use std::ops::Range;
 
 use paxosctl_engine::plan::{self, Plan, Regression, emit};
-use paxosctl_engine::result::{SourceLocation, Stack};
-use paxosctl_engine::shrink::FailureRate;
-use paxosctl_engine::shrink::flaky::{Trace, with_more_firings, with_more_load, without_ordinals};
+use paxosctl_engine::saved::result::{SourceLocation, Stack};
 use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_search::shrink::FailureRate;
+use paxosctl_search::shrink::flaky::{Trace, with_more_firings, with_more_load, without_ordinals};
 use paxosctl_sim::{code, with_inlined};
 
 use crate::commands::run::deterministic;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use paxosctl_engine::report::{DelayedPasses, describe_repeats, wrap_text};
-use paxosctl_engine::result::{PanicTally, Reason, RunResult, Shortfall, Verdict};
+use paxosctl_engine::saved::result::{PanicTally, Reason, RunResult, Shortfall, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_engine::wilson;
 use paxosctl_text::{count, sanitize};

@@ -6,7 +6,9 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use paxosctl_engine::plan::{Plan, shell_quote};
-use paxosctl_engine::result::{CheckResult, Conclusion, Reason, ReasonCode, RunResult, Verdict};
+use paxosctl_engine::saved::result::{
+    CheckResult, Conclusion, Reason, ReasonCode, RunResult, Verdict,
+};
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
 

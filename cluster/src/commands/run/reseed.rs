@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use paxosctl_engine::fault::FaultEffect;
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::{Outcome, Reason, RunResult, Shortfall, Verdict};
+use paxosctl_engine::saved::result::{Outcome, Reason, RunResult, Shortfall, Verdict};
 
 use super::matrix::PlannedRun;
 use crate::commands::check_run::CheckedRun;
@@ -105,7 +105,7 @@ fn tested_nothing(result: &RunResult) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use paxosctl_engine::result::CheckResult;
+    use paxosctl_engine::saved::result::CheckResult;
 
     use super::*;
 

@@ -6,9 +6,9 @@ use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 
 use nix::fcntl::posix_fallocate;
-use paxosctl_engine::history::{HistoryWriter, Line};
 use paxosctl_engine::plan::{Plan, Project};
-use paxosctl_engine::result::{Reason, Verdict};
+use paxosctl_engine::saved::history::{HistoryWriter, Line};
+use paxosctl_engine::saved::result::{Reason, Verdict};
 
 use super::super::check_run::CheckedRun;
 use super::super::reporting::saved_page;
@@ -242,7 +242,7 @@ pub(in crate::commands) fn finish(
 
 #[cfg(test)]
 mod tests {
-    use paxosctl_engine::history::Phase;
+    use paxosctl_engine::saved::history::Phase;
 
     use super::*;
 

@@ -5,10 +5,10 @@ use std::time::Instant;
 
 use paxosctl_engine::chat::sim::{self, PlantedBug, SimOptions, SimulatedRun};
 use paxosctl_engine::chat::trace::sequence;
-use paxosctl_engine::history::Line;
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::Verdict;
 use paxosctl_engine::run::{self as run_loop, RunOutcome};
+use paxosctl_engine::saved::history::Line;
+use paxosctl_engine::saved::result::Verdict;
 use paxosctl_engine::under_test::ExecutionMode;
 
 use super::super::check_run::{self, CheckedRun};

@@ -5,11 +5,11 @@ use std::fs;
 use std::sync::atomic::AtomicBool;
 
 use paxosctl_engine::fail_fast;
-use paxosctl_engine::history::Line;
 use paxosctl_engine::name::runs_dir_name;
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::Verdict;
 use paxosctl_engine::run::{self as run_loop, RunOutcome};
+use paxosctl_engine::saved::history::Line;
+use paxosctl_engine::saved::result::Verdict;
 use paxosctl_engine::schedule::all_servers;
 use paxosctl_engine::system::{Description, MaelstromConfig};
 use paxosctl_engine::under_test::{Backend, ExecutionMode, clock_offset};

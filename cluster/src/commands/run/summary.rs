@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use paxosctl_engine::report::{self, FailureGroups, fit, wrap_text};
-use paxosctl_engine::result::{
+use paxosctl_engine::saved::result::{
     Damage, FailureSignature, Outcome, Reason, RunResult, Verdict, mode_name,
 };
 use paxosctl_engine::under_test::ExecutionMode;

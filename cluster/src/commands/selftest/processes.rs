@@ -2,7 +2,7 @@
 
 use paxosctl_engine::chat::selftest::{self, PLANS, SeedSearch, Trial};
 use paxosctl_engine::chat::sim::PlantedBug;
-use paxosctl_engine::result::RunResult;
+use paxosctl_engine::saved::result::RunResult;
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_node::planted::Bug;
 

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::shrink::flaky::{Minimization, SMALL, fault_dependency};
-use paxosctl_engine::shrink::{FailureRate, StopReason};
+use paxosctl_search::shrink::flaky::{Minimization, SMALL, fault_dependency};
+use paxosctl_search::shrink::{FailureRate, StopReason};
 use paxosctl_text::count;
 
 use super::is_smaller;

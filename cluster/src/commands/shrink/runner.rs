@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use paxosctl_engine::history::Line;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::emit::unseeded;
-use paxosctl_engine::result::{CheckResult, InconclusiveCause, Outcome, RunResult, Verdict};
-use paxosctl_engine::shrink::flaky::{Runner, Signature, Trace, Trial};
+use paxosctl_engine::saved::history::Line;
+use paxosctl_engine::saved::result::{CheckResult, InconclusiveCause, Outcome, RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_search::shrink::flaky::{Runner, Signature, Trace, Trial};
 
 use super::archive::{Archive, FinishedRun};
 use crate::commands::subprocess_run::SubprocessRun;

@@ -1,9 +1,9 @@
 //! Applies history lines, node events and trace steps to the view model.
 
 use paxosctl_engine::chat::trace::{MessageOutcome, TraceEvent, TraceStep};
-use paxosctl_engine::history::{ActionLine, FaultStep, HEAL, Line, Phase};
 use paxosctl_engine::name::parse_link;
-use paxosctl_engine::stored::trace::message_type;
+use paxosctl_engine::saved::history::message_text::message_type;
+use paxosctl_engine::saved::history::{ActionLine, FaultStep, HEAL, Line, Phase};
 use paxosctl_engine::under_test::{Action, NodeChange, clock_offset};
 use paxosctl_engine::workload::{Call, Outcome, Return};
 use paxosctl_faults::host::{ClockRate, HostFault, HostFaultRule};

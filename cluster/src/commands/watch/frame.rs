@@ -14,7 +14,7 @@
 //! | Maelstrom nodes, run | in playback, each message | not shown |
 
 use paxosctl_engine::report::explain_violation;
-use paxosctl_engine::result::{OperationRow, RunResult, Verdict};
+use paxosctl_engine::saved::result::{OperationRow, RunResult, Verdict};
 use paxosctl_engine::workload::Outcome;
 use paxosctl_text::sanitize;
 use serde::Serialize;

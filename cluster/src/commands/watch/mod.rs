@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::thread;
 use std::time::Duration;
 
-use paxosctl_engine::history::micros;
+use paxosctl_engine::saved::history::micros;
 use tokio::sync::oneshot;
 
 use crate::cli::WatchArgs;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use paxosctl_engine::chat::sim::{self, SimOptions};
 use paxosctl_engine::chat::trace::{TraceEvent, TraceStep};
-use paxosctl_engine::history::{Line, RunHeader};
-use paxosctl_engine::result::RunResult;
+use paxosctl_engine::saved::history::{Line, RunHeader};
+use paxosctl_engine::saved::result::RunResult;
 use paxosctl_engine::under_test::RecordedMode;
 use paxosctl_text::sanitize;
 

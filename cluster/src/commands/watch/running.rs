@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::{Builder, JoinHandle};
 
-use paxosctl_engine::history::Line;
-use paxosctl_engine::result::RunResult;
+use paxosctl_engine::saved::history::Line;
+use paxosctl_engine::saved::result::RunResult;
 use paxosctl_hosts::Network;
 use paxosctl_text::sanitize;
 

@@ -16,8 +16,8 @@ mod table;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use paxosctl_engine::history::micros;
 use paxosctl_engine::name::server_of;
+use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::schedule::ClusterView;
 use paxosctl_engine::under_test::{Action, BackendError, NodeChange, Observation};
 

@@ -1,6 +1,6 @@
 //! Assertions on a run's result, for tests.
 
-use crate::result::{Outcome, RunResult};
+use crate::saved::result::{Outcome, RunResult};
 
 /// The properties with this outcome, in the order of the result.
 pub(crate) fn properties_with(result: &RunResult, outcome: Outcome) -> Vec<&str> {

@@ -14,9 +14,9 @@ use paxosctl_node::value::{Command, Value};
 use paxosctl_node::wire::LinkCount;
 
 use crate::fault::{FaultKind, FaultSpec, NodeSelector, Selector};
-use crate::history::{self, ActionLine, FaultStep, Line, Phase, RunHeader};
 use crate::plan::{Fault, Load, Plan, Traffic, TrafficAction};
-use crate::result::RunResult;
+use crate::saved::history::{self, ActionLine, FaultStep, Line, Phase, RunHeader};
+use crate::saved::result::RunResult;
 use crate::under_test::{Action, LogSource, NodeChange};
 
 pub(crate) use expect::*;

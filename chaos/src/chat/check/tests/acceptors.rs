@@ -8,7 +8,7 @@ use paxosctl_node::value::{NOOP_DIGEST, Value};
 
 use crate::chat::check::support::*;
 use crate::fault::DiskDamage;
-use crate::history::{FaultStep, Line};
+use crate::saved::history::{FaultStep, Line};
 use crate::under_test::{Action, NodeChange};
 
 const S2: ServerId = ServerId(2);

@@ -6,8 +6,8 @@ use paxosctl_faults::ServerId;
 use paxosctl_node::event::Event;
 
 use crate::chat::check::support::*;
-use crate::history::Line;
 use crate::plan::{Traffic, TrafficAction};
+use crate::saved::history::Line;
 
 fn chat() -> TestHistory {
     let mut story = TestHistory::new(3);
@@ -227,7 +227,9 @@ fn expectation_on_an_unsent_message_is_inconclusive() {
     };
     let result = story.finish().check();
     // The message that ann did send is not in the plan, either.
-    assert!(properties_with(&result, crate::result::Outcome::Inconclusive).contains(&"seen-by"));
+    assert!(
+        properties_with(&result, crate::saved::result::Outcome::Inconclusive).contains(&"seen-by")
+    );
 }
 
 fn read(story: &mut TestHistory, requested_us: u64, done_us: u64, length: u64) {
@@ -315,7 +317,7 @@ fn starvation_excuses_no_notification_that_was_never_due() {
     else {
         panic!("the history has ended");
     };
-    circumstances.cpu_waits = vec![crate::record::CpuWait {
+    circumstances.cpu_waits = vec![crate::saved::record::CpuWait {
         from_us: 0,
         to_us: *at_us,
         waited_us: *at_us / 2,

@@ -5,9 +5,9 @@ use std::time::Duration;
 use crate::chat::check::support::*;
 use crate::fault::tests::parse_spec;
 use crate::fault::{FaultKind, FaultSpec, Partition};
-use crate::history::{ActionLine, FaultStep, Line, Phase};
 use crate::plan::RandomFaults;
-use crate::result::{Outcome, Verdict};
+use crate::saved::history::{ActionLine, FaultStep, Line, Phase};
+use crate::saved::result::{Outcome, Verdict};
 use crate::under_test::{Action, NodeChange};
 
 /// s3 is killed and started again, with a message before, during and after.

@@ -7,8 +7,8 @@ use paxosctl_node::ids::{Ballot, Slot};
 use crate::chat::check::support::*;
 use crate::fault::tests::parse_spec;
 use crate::fault::{DiskDamage, FaultEffect, LogRegion};
-use crate::history::FaultStep;
-use crate::result::{Outcome, RunResult, Verdict};
+use crate::saved::history::FaultStep;
+use crate::saved::result::{Outcome, RunResult, Verdict};
 use crate::under_test::{Action, NodeChange};
 
 fn owned(names: &[&str]) -> Vec<String> {
@@ -307,7 +307,7 @@ fn damaged(names: &[&str]) -> TestHistory {
         return story;
     }
     story.remove(|line| match line {
-        crate::history::Line::Node { at_us, node, what } => {
+        crate::saved::history::Line::Node { at_us, node, what } => {
             *at_us > silent_from
                 && names.contains(&node.as_str())
                 && matches!(what, Event::Accepted { .. })
@@ -349,7 +349,7 @@ fn a_server_with_a_damaged_log_comes_back_and_does_not_vote() {
     unnoticed.remove(|line| {
         matches!(
             line,
-            crate::history::Line::Node {
+            crate::saved::history::Line::Node {
                 what: Event::LogSetAside { .. },
                 ..
             }

@@ -5,7 +5,7 @@ use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::Slot;
 
 use crate::chat::check::support::*;
-use crate::history::{Line, Phase};
+use crate::saved::history::{Line, Phase};
 
 /// A correct run plus one message of bob that is in no log: sent, accepted, acknowledged and delivered `after_us` after
 /// the last message. The final reads start 1.02 s after that last message.

@@ -6,9 +6,9 @@ use paxosctl_node::event::Event;
 use paxosctl_node::ids::Slot;
 
 use crate::chat::check::support::*;
-use crate::history::Line;
 use crate::plan::{Learned, TrafficAction};
-use crate::result::Outcome;
+use crate::saved::history::Line;
+use crate::saved::result::Outcome;
 
 /// Two messages; the second, in slot 2, is sent at 0.2 s and chosen at s1, s2 and s3 after 2, 3 and 4 ms. The run goes
 /// on for a second.

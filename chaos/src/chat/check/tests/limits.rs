@@ -7,7 +7,7 @@ use paxosctl_node::event::Event;
 
 use crate::chat::check::support::*;
 use crate::fault::{FaultSpec, Partition};
-use crate::result::RunResult;
+use crate::saved::result::RunResult;
 
 fn acked_at(story: &mut TestHistory, wanted: u64, at: u64) {
     story.edit(|_, at_us, event| {
@@ -306,11 +306,13 @@ fn blackout(acked_us: u64) -> TestHistory {
     });
     // Sort by time, as a server's events are.
     story.lines.sort_by_key(|line| match line {
-        crate::history::Line::Node { at_us, .. } => *at_us,
-        crate::history::Line::Action(action) => action.done_us,
-        crate::history::Line::Run(_) => 0,
-        crate::history::Line::Phase { at_us, .. } => *at_us,
-        crate::history::Line::Log { .. } | crate::history::Line::Slot { .. } => u64::MAX - 1,
+        crate::saved::history::Line::Node { at_us, .. } => *at_us,
+        crate::saved::history::Line::Action(action) => action.done_us,
+        crate::saved::history::Line::Run(_) => 0,
+        crate::saved::history::Line::Phase { at_us, .. } => *at_us,
+        crate::saved::history::Line::Log { .. } | crate::saved::history::Line::Slot { .. } => {
+            u64::MAX - 1
+        }
         _ => u64::MAX,
     });
     story

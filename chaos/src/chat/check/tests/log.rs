@@ -6,9 +6,9 @@ use paxosctl_node::ids::Slot;
 use paxosctl_node::value::Value;
 
 use crate::chat::check::support::*;
-use crate::history::Line;
 use crate::plan::TrafficAction;
-use crate::result::Outcome;
+use crate::saved::history::Line;
+use crate::saved::result::Outcome;
 use crate::under_test::LogSource;
 
 fn chat() -> TestHistory {

@@ -8,8 +8,8 @@ use paxosctl_node::ids::{Ballot, Slot};
 
 use crate::chat::check::support::*;
 use crate::fault::DiskDamage;
-use crate::history::{FaultStep, Line};
-use crate::result::{Outcome, RunResult};
+use crate::saved::history::{FaultStep, Line};
+use crate::saved::result::{Outcome, RunResult};
 use crate::under_test::{Action, NodeChange};
 
 /// s3 knows only the first message when it is killed. Two more are acknowledged, delivered, read and paged. Then the

@@ -5,7 +5,7 @@ use paxosctl_node::ids::Slot;
 use paxosctl_node::value::Value;
 
 use crate::chat::check::support::*;
-use crate::history::Line;
+use crate::saved::history::Line;
 
 fn chat() -> TestHistory {
     let mut story = TestHistory::new(3);

@@ -6,7 +6,7 @@ use paxosctl_node::ids::{Ballot, Slot};
 
 use crate::chat::check::support::*;
 use crate::fault::{FaultSpec, GroupMember, NodeSelector, Partition};
-use crate::history::{FaultStep, Line};
+use crate::saved::history::{FaultStep, Line};
 use crate::under_test::{Action, NodeChange};
 
 pub(super) fn accepted_by(line: &Line, server: &str, wanted: u64) -> bool {
@@ -342,7 +342,7 @@ fn partition_not_loaded_by_a_paused_server_is_uncertain() {
     let mut story = partition(|story, fault| {
         story.partition(fault, &["s1", "s2", "s3"], &["s1", "s2", "s3"]);
     });
-    let paused = Line::Action(crate::history::ActionLine {
+    let paused = Line::Action(crate::saved::history::ActionLine {
         at_us: 150_000,
         done_us: 155_000,
         fault: "heal".to_string(),
@@ -358,7 +358,7 @@ fn partition_not_loaded_by_a_paused_server_is_uncertain() {
         }],
         error: None,
     });
-    let resumed = Line::Action(crate::history::ActionLine {
+    let resumed = Line::Action(crate::saved::history::ActionLine {
         at_us: 230_000,
         done_us: 235_000,
         fault: "heal".to_string(),

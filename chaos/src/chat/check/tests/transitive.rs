@@ -9,8 +9,8 @@ use paxosctl_node::ids::{Ballot, Slot};
 use paxosctl_node::value::Value;
 
 use crate::chat::check::support::*;
-use crate::history::Line;
 use crate::plan::TrafficAction;
+use crate::saved::history::Line;
 
 /// ann sends this many messages, 100 ms apart: the first at 100 ms, acknowledged at 104 ms.
 fn with_ann_messages(messages: usize) -> TestHistory {

@@ -6,9 +6,9 @@ use paxosctl_node::value::Value;
 
 use crate::chat::check::support::*;
 use crate::chat::check::{DiskLog, check_run, disks};
-use crate::history::{Line, Phase};
 use crate::report::TerminalStyle;
-use crate::result::{Outcome, Verdict};
+use crate::saved::history::{Line, Phase};
+use crate::saved::result::{Outcome, Verdict};
 use crate::under_test::{LogSource, ReplicaLog};
 
 fn chat() -> TestHistory {

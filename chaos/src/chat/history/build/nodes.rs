@@ -11,7 +11,7 @@ use crate::chat::history::index::{
 };
 use crate::chat::history::node_event::CompactEvent;
 use crate::chat::history::sessions::{acknowledge, add_message, session};
-use crate::history::push;
+use crate::saved::history::push;
 
 /// A node's indexes in the history.
 #[derive(Clone, Copy)]

@@ -6,7 +6,7 @@ use paxosctl_judge::linearizability::{Call, History, ModelKind, Operation, Value
 
 use super::lines;
 use crate::chat::history::ChatHistory;
-use crate::history::export::{self, Function, Kind, Line, Process};
+use crate::saved::history::export::{self, Function, Kind, Line, Process};
 
 /// Maps every message to an append, positioned at its acknowledged index, and every read to a read of the log's length.
 pub(super) fn as_log(chat: &ChatHistory) -> History {

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::io;
 
 use crate::chat::history::{ChatHistory, Read};
-use crate::history::export::{
+use crate::saved::history::export::{
     Function, Kind, Line, LineNumberer, Process, TimedEvent, Value, action, blank, died,
     merge_by_time,
 };

@@ -9,7 +9,7 @@ pub use lines::lines;
 use std::io::{self, Write};
 
 use super::ChatHistory;
-use crate::history::export::Format;
+use crate::saved::history::export::Format;
 
 /// Writes the whole history line by line.
 pub fn write(history: &ChatHistory, format: Format, out: &mut impl Write) -> io::Result<()> {

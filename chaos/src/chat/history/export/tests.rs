@@ -9,7 +9,7 @@ use super::as_log::as_log;
 use super::write;
 use crate::chat::check::support::{TestHistory, node};
 use crate::chat::history::ChatHistory;
-use crate::history::{self, export::Format};
+use crate::saved::history::{self, export::Format};
 
 fn build_history(story: &TestHistory) -> ChatHistory {
     let mut builder = crate::chat::history::HistoryBuilder::default();

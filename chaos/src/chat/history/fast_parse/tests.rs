@@ -10,7 +10,7 @@ use proptest::prelude::*;
 
 use crate::chat::history::node_event::CompactEvent;
 use crate::chat::history::parse::{ParsedChunk, ParsedLine, node_event};
-use crate::history::{Line, ParsedLines, Phase, first_digits};
+use crate::saved::history::{Line, ParsedLines, Phase, first_digits};
 
 /// Result of the fast path, if it accepts the line.
 fn parse_fast(line: &[u8]) -> Option<String> {

@@ -9,7 +9,7 @@ use super::feed::{Change, Feed};
 use super::hidden_deletes::Absence;
 use super::{Context, Witness, violate};
 use crate::check::Findings;
-use crate::result::CheckResult;
+use crate::saved::result::CheckResult;
 use crate::workload::watch::{Delivery, Event, Watch};
 
 /// An event, with the watch and the poll that delivered it.

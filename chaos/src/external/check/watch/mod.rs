@@ -21,7 +21,7 @@ use paxosctl_judge::workloads::OpKind;
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::result::{CheckResult, OpDamage, Outcome, ReasonCode};
+use crate::saved::result::{CheckResult, OpDamage, Outcome, ReasonCode};
 use feed::{Change, Feed};
 use free_revisions::FreeRevisions;
 

@@ -18,7 +18,7 @@ use super::free_revisions::FreeRevisions;
 use super::hidden_deletes::{self, Absence};
 use super::{Context, Witness, violate};
 use crate::check::Findings;
-use crate::result::{CheckResult, ReasonCode};
+use crate::saved::result::{CheckResult, ReasonCode};
 
 /// `absences` are the keys that reads found missing.
 pub(super) fn check(

@@ -8,7 +8,7 @@ use paxosctl_text::count;
 use super::feed::{Change, Feed, Report};
 use super::{Context, Witness, violate};
 use crate::check::Findings;
-use crate::result::CheckResult;
+use crate::saved::result::CheckResult;
 
 pub(super) fn check(context: &Context, feed: &Feed) -> [CheckResult; 2] {
     let mut revisions = Findings::new(context, "revisions");

@@ -9,8 +9,8 @@ use super::free_revisions::FreeRevisions;
 use super::hidden_deletes::{self, Absence};
 use super::{Context, Witness, violate};
 use crate::check::Findings;
-use crate::result::CheckResult;
-use crate::result::ReasonCode::FinalReads;
+use crate::saved::result::CheckResult;
+use crate::saved::result::ReasonCode::FinalReads;
 use crate::workload::watch::Snapshot;
 
 /// Also returns the missing keys, if hidden deletes explain them all.

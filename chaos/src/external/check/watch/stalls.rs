@@ -12,7 +12,7 @@ use serde::Deserialize;
 use super::feed::Feed;
 use super::{Context, Witness, violate};
 use crate::check::Findings;
-use crate::result::{CheckResult, ReasonCode};
+use crate::saved::result::{CheckResult, ReasonCode};
 use crate::workload::watch::{Batch, Delivery, FinalMark, LastAcks, Poll, RecordedPoll};
 
 /// A watch that was away may meet one compaction, and its successor another.

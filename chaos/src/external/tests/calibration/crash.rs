@@ -8,8 +8,8 @@ use super::simulation::{Network, simulate};
 use super::store::StoreKind;
 use crate::external::crash::{Cut, check_recovery};
 use crate::external::tests::SyntheticRun;
-use crate::history::Line;
-use crate::result::{RunResult, Verdict};
+use crate::saved::history::Line;
+use crate::saved::result::{RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::Model;
 

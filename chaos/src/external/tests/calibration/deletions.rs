@@ -5,7 +5,7 @@ use super::bugs::deletion_bugs;
 use super::claims::{claims, models};
 use super::simulation::{Keys, Network, simulate_mix};
 use super::store::StoreKind;
-use crate::result::Verdict;
+use crate::saved::result::Verdict;
 use crate::workload::Model;
 
 /// Each workload that has a deletion, with each of its stores and seeds.

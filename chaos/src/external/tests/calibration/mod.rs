@@ -28,7 +28,7 @@ use paxosctl_judge::workloads::{Guarantee, SessionOrder};
 use super::SyntheticRun;
 use crate::external::check::claimed::deciding_checks;
 use crate::external::check::{Context, judge_context};
-use crate::result::{Outcome, RunResult, Verdict};
+use crate::saved::result::{Outcome, RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::Model;
 use bugs::{bugs, misplaced_write};

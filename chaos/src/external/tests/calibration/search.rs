@@ -13,20 +13,25 @@ use super::bugs::bugs;
 use super::simulation::{Network, simulate};
 use super::store::StoreKind;
 use super::watch;
-use crate::explore::{Explorer, Scheduler, Subject};
 use crate::external::{check, read};
-use crate::history::{HistoryWriter, Line, micros};
-use crate::plan::{self, Plan};
-use crate::report::{Ending, Exploration};
-use crate::result::{
+use crate::saved::history::{HistoryWriter, Line, micros};
+use crate::workload::Model;
+use paxosctl_engine::plan::{self, Plan};
+use paxosctl_engine::saved::result::{
     CheckResult, FaultRow, InconclusiveCause, Outcome, ReasonCode, RunResult, Verdict,
 };
-use crate::schedule::{self, ClusterView, injection_rng};
-use crate::shrink::flaky::{self, ClaimGuard, Limits, Runner, Signature};
-use crate::workload::Model;
+use paxosctl_engine::schedule::{self, ClusterView, injection_rng};
+use paxosctl_search::explore::summary::{Ending, Exploration};
+use paxosctl_search::explore::{Explorer, Scheduler, Subject};
+use paxosctl_search::shrink::flaky::{self, ClaimGuard, Limits, Runner, Signature};
 
 const KINDS: [&str; 4] = ["kill", "pause", "partition", "power_off"];
 const SEARCH_RUNS: u64 = 6;
+
+/// A result as a search gets it: from its file, and in the library's type.
+fn saved(result: &crate::saved::result::RunResult) -> RunResult {
+    RunResult::from_json(&result.json()).expect("a result")
+}
 
 /// The workloads that a description can name.
 fn models() -> Vec<Model> {
@@ -45,12 +50,12 @@ fn plan_text(model: Model, survives: &str, rest: &str) -> Plan {
 /// The first correct store of a workload, under the first claim that it satisfies.
 fn correct(model: Model) -> RunResult {
     if model == Model::Watch {
-        return watch::simulate(None, 1).check();
+        return saved(&watch::simulate(None, 1).check());
     }
     let kind = StoreKind::offering(model).next().expect("a store");
     let mut run = simulate(kind, model, Network::Reliable, &[], 1);
     run.plan.claims = Some(kind.satisfied(model)[0]);
-    run.check()
+    saved(&run.check())
 }
 
 /// The result of each bug in that store, under a claim that the bug breaks.
@@ -58,16 +63,16 @@ fn buggy(model: Model) -> Box<dyn Iterator<Item = (&'static str, RunResult)>> {
     if model == Model::Watch {
         // A search sees only the violated check, so a sample suffices.
         let bugs = (0..).zip(watch::BUGS).step_by(3);
-        return Box::new(
-            bugs.map(|(seed, (bug, check, _))| (check, watch::simulate(Some(bug), seed).check())),
-        );
+        return Box::new(bugs.map(|(seed, (bug, check, _))| {
+            (check, saved(&watch::simulate(Some(bug), seed).check()))
+        }));
     }
     let kind = StoreKind::offering(model).next().expect("a store");
     Box::new(bugs(model).into_iter().filter_map(move |bug| {
         let mut run = simulate(kind, model, Network::Reliable, &bug.script, 1);
         let mut claims = kind.satisfied(model).into_iter();
         run.plan.claims = Some(claims.find(|claim| bug.breaks(model, *claim))?);
-        Some((bug.name, run.check()))
+        Some((bug.name, saved(&run.check())))
     }))
 }
 
@@ -204,7 +209,7 @@ fn a_terminated_search_never_accuses_a_store_that_lags() {
                 (lines[..kept].iter().chain([&end]))
                     .for_each(|it| writer.write(it).expect("memory"));
                 let history = read(&writer.finish().expect("memory")[..]).expect("a history");
-                let report = explore(model, |_, _| check::judge(&history, &run.plan));
+                let report = explore(model, |_, _| saved(&check::judge(&history, &run.plan)));
                 assert_eq!(
                     report.verdict(),
                     Verdict::Inconclusive,

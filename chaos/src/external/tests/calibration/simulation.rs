@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use super::bugs::{self, Behavior, ScriptStep};
 use super::store::{REPLICAS, Session, Store, StoreKind, View};
 use crate::external::tests::{SyntheticRun, synthetic_run};
-use crate::history::Line;
+use crate::saved::history::Line;
 use crate::system::Claim;
 use crate::workload::{Call, Model, OpGenerator, OpKind, OpMix, Operation, Outcome, Return};
 

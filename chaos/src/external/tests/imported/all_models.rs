@@ -8,7 +8,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::check_text;
-use crate::result::Verdict;
+use crate::saved::result::Verdict;
 use crate::system::Claim;
 use crate::workload::{JepsenWorkload, Model, Workload};
 

@@ -1,7 +1,7 @@
 //! One short history for each anomaly that must be detected, and for similar valid cases.
 
 use super::check_text;
-use crate::result::Verdict::{self, Inconclusive, Pass, Violated};
+use crate::saved::result::Verdict::{self, Inconclusive, Pass, Violated};
 use crate::system::Claim::{self, Durable, Linearizable};
 use crate::workload::{JepsenWorkload, Model, Workload};
 

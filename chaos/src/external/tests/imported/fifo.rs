@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::{TimedOp, check_text, edn};
-use crate::result::Verdict;
+use crate::saved::result::Verdict;
 use crate::system::Claim;
 use crate::workload::{JepsenWorkload, Model, Workload};
 

@@ -1,7 +1,7 @@
 //! Valid and invalid histories of queues and drains.
 
 use super::anomalies::{QUEUE, check};
-use crate::result::Verdict::{Inconclusive, Pass, Violated};
+use crate::saved::result::Verdict::{Inconclusive, Pass, Violated};
 use crate::system::Claim::Linearizable;
 use crate::workload::{JepsenWorkload, Workload};
 

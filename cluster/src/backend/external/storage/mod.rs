@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::SystemTime;
 
-use paxosctl_engine::record::{Fact, Fate, OutsideData};
+use paxosctl_engine::saved::record::{Fact, Fate, OutsideData};
 use paxosctl_engine::under_test::Backend;
 use paxosctl_hosts::{Access, Tmpfs};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use paxosctl_engine::history::Line;
+use paxosctl_engine::saved::history::Line;
 
 use super::super::DashboardState;
 use super::super::apply_events::timestamp_us;

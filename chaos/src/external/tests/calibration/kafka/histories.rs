@@ -4,7 +4,7 @@ use serde_json::{Value as Json, json};
 
 use super::evidence;
 use crate::external::import::{self, Request};
-use crate::result::{RunResult, Verdict};
+use crate::saved::result::{RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::{Model, Workload};
 

@@ -14,7 +14,7 @@ use serde_json::{Value as Json, json};
 use super::broker::{Broker, TxnState};
 use super::{Bug, Setup};
 use crate::external::tests::{SyntheticRun, synthetic_run};
-use crate::history::Line;
+use crate::saved::history::Line;
 use crate::system::Claim;
 use crate::workload::KafkaOptions;
 use crate::workload::{Call, KafkaGenerator, Model, OpKind, OpMix, Operation, Outcome, Return};

@@ -13,7 +13,7 @@ use serde_json::{Value as Json, json};
 
 use super::Bug;
 use crate::external::tests::{SyntheticRun, synthetic_run};
-use crate::history::Line;
+use crate::saved::history::Line;
 use crate::system::Claim;
 use crate::workload::watch::{
     self, Batch, Event, FinalPolls, LastAcks, Poll, Snapshot, Watch, WatchGenerator, WatchOptions,

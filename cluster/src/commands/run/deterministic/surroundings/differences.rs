@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::Replay;
+use paxosctl_engine::saved::result::Replay;
 use paxosctl_sim::Summary;
 
 use super::{Surroundings, files, is_bytecode, mode};

@@ -1,0 +1,113 @@
+//! The events that a search observes, and at which it injects faults.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::explore::candidate::fault::{Cause, When};
+use paxosctl_engine::fault::SearchProfile;
+use paxosctl_engine::plan::Failpoint;
+use paxosctl_engine::system::EventSource;
+
+/// Something that a trigger can wait for, or an operator action in progress.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(in crate::explore) enum Event {
+    /// The constant text of a line.
+    Output(String),
+    /// The key of a file operation in `when`, and the pattern of its files.
+    File(String, String),
+    /// The message of an assertion.
+    Assertion(String),
+    Failpoint(Failpoint),
+    LeaderChange,
+    /// The end of a restart.
+    Ready,
+    Action(String),
+}
+
+impl Event {
+    pub fn line(text: &str) -> Event {
+        Event::Output(text.to_owned())
+    }
+
+    pub fn is_failpoint(&self) -> bool {
+        matches!(self, Event::Failpoint(_))
+    }
+
+    /// Whether a description's named event, with this source and pattern, covers this event.
+    pub fn is_named(&self, source: &EventSource, pattern: &str) -> bool {
+        match (self, source) {
+            (Event::Output(text), EventSource::Output) => text.contains(pattern),
+            (Event::File(key, files), EventSource::File(named)) => {
+                key == named && files.contains(pattern)
+            }
+            _ => false,
+        }
+    }
+
+    /// The prior weight of an event that is no failpoint.
+    pub fn interest(&self) -> f64 {
+        match self {
+            Event::Output(text) if mentions_protocol(text) => 4.0,
+            Event::Output(_) => 1.0,
+            // A change to a file is one step of several, which must be atomic together.
+            Event::File(_, files) if mentions_protocol(files) => 6.0,
+            Event::File(..) => 3.0,
+            _ => 8.0,
+        }
+    }
+
+    /// The weight that a fault kind declares for events like this one.
+    pub fn weight_of(&self, profile: &SearchProfile) -> u32 {
+        match self {
+            Event::File(..) => profile.at_events.file,
+            Event::Failpoint(_) => profile.at_events.failpoint,
+            _ => profile.at_events.other,
+        }
+    }
+
+    /// The trigger that waits for this event on `server`, which may be `any`.
+    pub fn on(&self, server: &str) -> When {
+        When::new(Cause::Event(self.clone(), server.to_owned()))
+    }
+}
+
+/// ``renames `snap/*` ``
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Event::Output(text) => write!(f, "prints `{text}`"),
+            Event::File(key, files) => write!(f, "{key} `{files}`"),
+            Event::Assertion(id) => write!(f, "reaches `{id}`"),
+            Event::Failpoint(failpoint) => write!(f, "{failpoint}"),
+            Event::LeaderChange => f.write_str("becomes the leader"),
+            Event::Ready => f.write_str("becomes ready again"),
+            Event::Action(name) => write!(f, "runs `{name}`"),
+        }
+    }
+}
+
+/// Lines with these words tend to report a step of a replication protocol, and are picked more often.
+const PROTOCOL_WORDS: [&str; 15] = [
+    "leader",
+    "primary",
+    "master",
+    "elect",
+    "vot",
+    "candidate",
+    "snap",
+    "truncat",
+    "conflict",
+    "compact",
+    "commit",
+    "install",
+    "restor",
+    "recover",
+    "fail",
+];
+
+pub(crate) fn mentions_protocol(text: &str) -> bool {
+    let lower = text.to_lowercase();
+    PROTOCOL_WORDS.iter().any(|word| lower.contains(word))
+}

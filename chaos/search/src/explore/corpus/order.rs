@@ -1,0 +1,149 @@
+//! The order in which sweeps try the pairs.
+//!
+//! Pairs wait in a queue: first those that no sweep has aimed at, and then the others by their last turn. Among equals, the events
+//! that have met no fault come first. The kinds take turns in proportion to their declared weights, and an event gives way to the
+//! others with each fault that has met it.
+//! Failpoints are too many for any search to try them all, so their pairs compete by weight alone until they are deferred.
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+
+use super::event::Event;
+use super::ledger::Entry;
+use super::{Corpus, NAMED_INTEREST};
+use paxosctl_engine::fault::FaultKind;
+use paxosctl_engine::fnv::fnv1a;
+use paxosctl_engine::plan::Failpoint;
+
+/// The factors on the weight of an event that only faults or actions cause, and of one that a single run has shown.
+const PROVOKED_FACTOR: f64 = 2.0;
+const UNCONFIRMED_FACTOR: f64 = 0.3;
+
+/// The pairs among which one sweep chooses.
+pub(in crate::explore) struct Selection<'a> {
+    pub kinds: Vec<&'static FaultKind>,
+    pub at_failpoints: bool,
+    /// Whether pairs that have fired come first, for another try in other circumstances.
+    pub is_repetition: bool,
+    /// The shard's number and the number of shards.
+    pub shard: [u32; 2],
+    pub is_usable: &'a dyn Fn(&Event, &Entry) -> bool,
+}
+
+/// A pair in the queue.
+#[derive(Clone, Copy)]
+pub(in crate::explore) struct Waiting<'a> {
+    pub event: &'a Event,
+    pub entry: &'a Entry,
+    pub kind: &'static FaultKind,
+    /// 0 for the pairs that the sweep is meant for. The others only fill its time.
+    pub turn: u64,
+    is_foreign: bool,
+    /// Whether the event gives way to those that have met no fault.
+    can_wait: bool,
+    cost: f64,
+}
+
+impl Waiting<'_> {
+    /// The sweeps in which its fault took effect.
+    pub fn firings(&self) -> u32 {
+        let pair = self.entry.pairs.get(self.kind.name);
+        pair.map_or(0, |pair| pair.firings)
+    }
+
+    /// Whether sweeps may repeat the pair out of turn: the user has named its event, and it shows no known violation.
+    pub fn is_repeatable(&self) -> bool {
+        let pair = self.entry.pairs.get(self.kind.name);
+        self.entry.interest >= NAMED_INTEREST && pair.is_none_or(|pair| !pair.was_violated)
+    }
+}
+
+impl Corpus {
+    /// The pairs of the kind whose turn it is, in their order.
+    pub(in crate::explore) fn queue(
+        &self,
+        selection: &Selection,
+        rng: &mut ChaCha8Rng,
+    ) -> Vec<Waiting<'_>> {
+        let mut queue = Vec::new();
+        for (event, entry) in &self.ledger.events {
+            if event.is_failpoint() != selection.at_failpoints
+                || !(selection.is_usable)(event, entry)
+            {
+                continue;
+            }
+            let cost = event_cost(event, entry, rng);
+            let is_unmet = entry.is_unmet() && !self.has_aim_in_progress(event);
+            let can_wait = !(is_unmet || entry.interest >= NAMED_INTEREST || event.is_failpoint());
+            let [shard, shards] = selection.shard.map(u64::from);
+            let hash = if shards > 1 {
+                fnv1a(event.to_string().into_bytes())
+            } else {
+                0
+            };
+            for &kind in &selection.kinds {
+                let weight = kind
+                    .search
+                    .map_or(0, |profile| entry.weight(event, kind, &profile));
+                if weight == 0 || self.is_in_progress(event, kind.name) {
+                    continue;
+                }
+                let pair = entry.pairs.get(kind.name).copied().unwrap_or_default();
+                let turn = match event {
+                    // Each clock read is another one.
+                    Event::Failpoint(Failpoint::ClockRead) => 0,
+                    _ if pair.is_deferred => pair.turn + 1,
+                    Event::Failpoint(_) => 0,
+                    _ if selection.is_repetition => u64::from(pair.firings == 0),
+                    _ => pair.turn,
+                };
+                let sweeps = self
+                    .ledger
+                    .sweeps
+                    .get(kind.name)
+                    .map_or(0, |counts| counts[usize::from(selection.at_failpoints)]);
+                queue.push(Waiting {
+                    event,
+                    entry,
+                    kind,
+                    turn,
+                    is_foreign: (hash ^ fnv1a(kind.name.bytes())) / 7 % shards != shard - 1,
+                    can_wait,
+                    cost: cost * f64::from((1 + sweeps) * (1 + pair.firings)) / f64::from(weight),
+                });
+            }
+        }
+        let compare = |one: &Waiting, other: &Waiting| {
+            (one.turn, one.is_foreign, one.can_wait)
+                .cmp(&(other.turn, other.is_foreign, other.can_wait))
+                .then(one.cost.total_cmp(&other.cost))
+        };
+        if let Some(first) = queue.iter().copied().min_by(compare) {
+            // A shard turns to the pairs of the others only once it has none of its own.
+            queue.retain(|pair| pair.kind == first.kind && (first.is_foreign || !pair.is_foreign));
+            queue.sort_by(compare);
+        }
+        queue
+    }
+}
+
+/// The inverse of an event's weight, with some noise.
+fn event_cost(event: &Event, entry: &Entry, rng: &mut ChaCha8Rng) -> f64 {
+    let cost =
+        (1.0 + f64::from(entry.firings()) + f64::from(entry.misses())).powi(2) / entry.interest;
+    if event.is_failpoint() {
+        // Names say little about thousands of functions, so these are sampled by weight (Efraimidis and Spirakis 2006).
+        return cost * -(1.0 - rng.random::<f64>()).ln();
+    }
+    let provoked = if entry.is_steady() {
+        1.0
+    } else {
+        PROVOKED_FACTOR
+    };
+    let confirmed = if entry.runs > 1 {
+        1.0
+    } else {
+        UNCONFIRMED_FACTOR
+    };
+    cost * rng.random_range(1.0..2.0) / (provoked * confirmed)
+}

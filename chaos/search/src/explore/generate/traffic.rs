@@ -1,0 +1,289 @@
+//! The loads of generated plans.
+//!
+//! A request to an unreachable leader blocks its session until it times out, which usually takes longer than the
+//! failover. One fast load would therefore be silent just when a deposed leader or its successor can be caught out. So
+//! there are three: the main load, readers, and a load that is too slow to run out of sessions.
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
+
+use crate::explore::candidate::load::{Keys, Load, Operations};
+use crate::explore::modes::Mode;
+use crate::explore::profile::Profile;
+use crate::explore::subject::is_sharded;
+use paxosctl_engine::fault::search::log_uniform;
+use paxosctl_engine::system::{Claim, Description, ProtocolSpec};
+use paxosctl_engine::workload::Model;
+
+/// Bound on the writes of one run. Every read of a set or a log returns all of them.
+pub(in crate::explore) const MAX_WRITES: f64 = 3000.0;
+/// The slow load has sessions left if requests block for less than this.
+const BLOCKED_SECONDS: f64 = 2.0;
+
+/// The number of writes in a run.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(in crate::explore) enum Volume {
+    /// So few writes that logs are often equally long, which lets any server win an election.
+    Sparse,
+    Light,
+    #[default]
+    Moderate,
+    /// Enough writes for snapshots and log compaction.
+    Heavy,
+    /// As many writes as the system accepts, up to the profile's limit.
+    Saturating,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(in crate::explore) struct Traffic {
+    pub volume: Volume,
+    /// Whether more sessions outlast a server's absence, on few keys.
+    pub is_patient: bool,
+}
+
+impl Traffic {
+    pub const CALIBRATION: Traffic = Traffic {
+        volume: Volume::Moderate,
+        is_patient: false,
+    };
+}
+
+/// The unconditional write of a workload that also has plain reads.
+fn write_operation(workload: Model) -> Option<&'static str> {
+    match workload {
+        Model::Register => Some("write"),
+        Model::Counter | Model::Set => Some("add"),
+        Model::Log => Some("append"),
+        _ => None,
+    }
+}
+
+/// A load that only polls, and so keeps its streams busy while writes block.
+fn watchers(clients: u16, volume: Volume, mode: Mode, rng: &mut ChaCha8Rng) -> Load {
+    let (rate, watches) = match (volume, rng.random_bool(0.5)) {
+        // Slow consumers of many watches fill the server's buffers.
+        (Volume::Heavy, true) => (4.0, Some(48)),
+        (Volume::Sparse | Volume::Light, _) => (12.0, None),
+        _ => (40.0, None),
+    };
+    Load::new(
+        clients,
+        rate,
+        None,
+        Operations {
+            watches,
+            mode,
+            ..Operations::only("poll")
+        },
+    )
+}
+
+impl Profile {
+    /// The loads for `length` seconds; none if the user's plan has loads. `operations` are those of the main load.
+    pub(in crate::explore) fn traffic(
+        &self,
+        workload: Model,
+        operations: &Operations,
+        servers: u16,
+        Traffic { volume, is_patient }: Traffic,
+        length: f64,
+        rng: &mut ChaCha8Rng,
+    ) -> Vec<Load> {
+        if !self.subject.base.traffic.is_empty() {
+            return Vec::new();
+        }
+        let rate = match volume {
+            Volume::Sparse => log_uniform(rng, 4.0, 12.0),
+            Volume::Saturating => {
+                return self.saturating_traffic(
+                    workload,
+                    operations,
+                    servers,
+                    self.write_limit.current,
+                    length,
+                    rng,
+                );
+            }
+            Volume::Light => log_uniform(rng, 12.0, 35.0),
+            Volume::Moderate => log_uniform(rng, 50.0, 120.0),
+            Volume::Heavy => log_uniform(rng, 150.0, 350.0),
+        };
+        // A slow system has long runs, and long windows for stale reads.
+        let scale = (10.0 / length).min(1.0);
+        let is_light = matches!(volume, Volume::Sparse | Volume::Light);
+        let share = if is_light { 0.2 } else { 0.5 };
+        let rate = (rate
+            * if volume == Volume::Sparse {
+                scale.sqrt()
+            } else {
+                1.0
+            })
+        .min(MAX_WRITES / length)
+        .max(2.0)
+        .round();
+
+        let sessions = self.sessions(workload).map(|each| each * servers.min(5));
+        if !self.subject.is_observable() {
+            return vec![Load::new(sessions[0], rate, None, operations.clone())];
+        }
+        let keys = self.keys(workload, servers, rng);
+        let mut loads = vec![Load::new(sessions[0], rate, keys, operations.clone())];
+        if workload == Model::Watch {
+            loads.push(watchers(sessions[1], volume, operations.mode, rng));
+        }
+        let Some(write) = write_operation(workload) else {
+            return loads;
+        };
+        let read_rate = match workload {
+            Model::Set | Model::Log => log_uniform(rng, 15.0, 50.0).min(3000.0 / rate),
+            _ => log_uniform(rng, 40.0, 120.0),
+        };
+        let read_rate = (read_rate * scale * share).max(2.0).round();
+        loads.push(Load::new(
+            sessions[1],
+            read_rate,
+            keys,
+            Operations::only("read"),
+        ));
+        if sessions[2] == 0 || (volume == Volume::Sparse && !is_patient) {
+            return loads;
+        }
+        // A read is only seen to be stale if its key was written during the absence.
+        let keys = match (is_patient, workload) {
+            (true, Model::Register) => Some(Keys::Uniform(3)),
+            _ => keys,
+        };
+        let slow = |sessions: u16, operations| {
+            let rate = (f64::from(sessions) / BLOCKED_SECONDS * scale * share.sqrt()).max(2.0);
+            Load::new(sessions, rate.round(), keys, operations)
+        };
+        match (is_patient, self.spare_sessions(2)) {
+            (true, factor @ 2..) => {
+                loads.extend([
+                    slow(sessions[2] * factor, Operations::only("read")),
+                    slow(sessions[2], Operations::only(write)),
+                ]);
+            }
+            _ => loads.push(slow(
+                sessions[2],
+                Operations::mix(&[("read", 1), (write, 2)]),
+            )),
+        }
+        loads
+    }
+
+    /// Whether a run of this workload can have a saturating load. The throughput of a lock is bound by its hold time.
+    pub(in crate::explore) fn can_saturate(&self, workload: Model) -> bool {
+        self.subject.base.traffic.is_empty()
+            && self.subject.is_observable()
+            && workload != Model::Mutex
+    }
+
+    /// Whether values may be long strings. A user's client may know only numbers, and a read of a set or a log returns all values.
+    pub(super) fn can_pad(&self, workload: Model) -> bool {
+        workload == Model::Register
+            && (self.declared_bytes().is_some()
+                || matches!(
+                    self.protocol(),
+                    Some("etcd" | "redis" | "nats" | "zookeeper")
+                ))
+    }
+
+    /// The size of the largest value that the description allows.
+    pub(super) fn declared_bytes(&self) -> Option<u32> {
+        self.subject.base.system.description()?.supports.bytes
+    }
+
+    /// The protocol of a built-in client.
+    fn protocol(&self) -> Option<&'static str> {
+        Some(ProtocolSpec::from_command(&self.subject.base.system.description()?.client)?.name)
+    }
+
+    /// A load that is a closed loop unless the system could take more than `writes`, and a slow reader.
+    fn saturating_traffic(
+        &self,
+        workload: Model,
+        operations: &Operations,
+        servers: u16,
+        writes: u64,
+        length: f64,
+        rng: &mut ChaCha8Rng,
+    ) -> Vec<Load> {
+        let keys = match workload {
+            // An overwrite hides a lost write, and concurrent writes to one key are costly to check.
+            Model::Register => Some(Keys::Uniform(2000)),
+            _ => self.keys(workload, servers, rng),
+        };
+        let write = write_operation(workload);
+        let [main, readers, slow] = self.sessions(workload).map(|each| each * servers.min(3));
+        let (sessions, writes, mix) = match write {
+            Some(write) if slow > 0 => (
+                (main + slow) * self.spare_sessions(3),
+                writes,
+                Operations::only(write),
+            ),
+            Some(write) => ((main + readers) * 2, writes, Operations::only(write)),
+            // Transactions conflict, and a queue is drained one element at a time.
+            None => (main + readers, writes / 4, operations.clone()),
+        };
+        let rate = (writes as f64 / length).ceil();
+        let mut loads = vec![Load::new(sessions, rate, keys, mix)];
+        if workload == Model::Watch {
+            loads.push(watchers(readers, Volume::Heavy, operations.mode, rng));
+        } else if write.is_some() {
+            let rate = if matches!(workload, Model::Set | Model::Log) {
+                0.5
+            } else {
+                100.0
+            };
+            loads.push(Load::new(
+                servers.min(5),
+                rate,
+                keys,
+                Operations::only("read"),
+            ));
+        }
+        loads
+    }
+
+    /// `factor` if the sessions can be multiplied by it, or else 1. SQL servers allow only about 100 connections.
+    fn spare_sessions(&self, factor: u16) -> u16 {
+        match self.protocol() {
+            None | Some("postgres" | "mariadb") => 1,
+            Some(_) => factor,
+        }
+    }
+
+    /// The sessions per server of the main load, the readers and the slow load.
+    fn sessions(&self, workload: Model) -> [u16; 3] {
+        let description = self.subject.base.system.description();
+        let is_built_in = |known: &Description| ProtocolSpec::from_command(&known.client).is_some();
+        // These sessions each need a client process or a connection of their own.
+        let is_costly = matches!(workload, Model::Mutex | Model::Stream | Model::Watch)
+            || matches!(Claim::for_plan(&self.subject.base), Claim::Ordered(_));
+        match description {
+            _ if is_costly => [2, 1, 0],
+            // A user's client may serve only one session per process.
+            Some(known) if !is_built_in(known) => [3, 2, 4],
+            _ => [6, 5, 12],
+        }
+    }
+
+    /// The keys of the loads; `None` for the default.
+    fn keys(&self, workload: Model, servers: u16, rng: &mut ChaCha8Rng) -> Option<Keys> {
+        Some(match workload {
+            // Few keys reveal stale reads, and many keys lost writes. A skewed distribution has both.
+            Model::Register if rng.random_ratio(3, 4) => Keys::Zipf(rng.random_range(30..90)),
+            Model::Register | Model::ListAppend | Model::RwRegister => {
+                Keys::Uniform(rng.random_range(6..16))
+            }
+            // One set or log would be on one shard.
+            Model::Set | Model::Log | Model::Queue if is_sharded(&self.subject.base, servers) => {
+                Keys::Uniform(12)
+            }
+            _ => return None,
+        })
+    }
+}

@@ -1,0 +1,63 @@
+//! Facts that a backend reports about an external system, besides operations and the effects of faults.
+
+mod assertion;
+mod assertion_kind;
+mod circumstances;
+mod clock_gaps;
+mod digests;
+mod lenient_json;
+mod occurrence;
+mod outside;
+mod resources;
+mod roll_call;
+mod step_delay;
+mod unmatched_answer;
+
+use serde::{Deserialize, Serialize};
+
+pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
+pub use assertion_kind::{AssertionKind, AssertionStatus};
+pub use circumstances::TAKEOVER_TIME;
+pub use circumstances::{
+    AllowedExit, Circumstances, ClientOutage, CpuWait, CutWrite, NameOutage, NewAddress,
+    PresumedLeader, ProbeDelay, Recreation, Removal, RoleLeader, ShutdownCrash, SidecarState,
+    ThreadHold,
+};
+pub use clock_gaps::ClockGaps;
+pub(crate) use digests::NO_REPLICA;
+pub use digests::{Digests, ShardDigests};
+pub use occurrence::Occurrence;
+pub use outside::{Fate, OutsideData};
+pub(crate) use resources::EDGE_SAMPLES;
+pub use resources::{Sample, Uptime, Usage};
+pub use roll_call::{Answers, Attendance, RollCall, Shortfall};
+pub use step_delay::{PlanStep, StepDelay};
+pub use unmatched_answer::UnmatchedAnswer;
+
+/// A fact with the time at which it was observed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    pub at_us: u64,
+    pub fact: Fact,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Fact {
+    Assertion(AssertionRecord),
+    UnreadAssertions(UnreadAssertions),
+    ClockGaps(ClockGaps),
+    OutsideData(OutsideData),
+    OtherPorts(OtherPorts),
+}
+
+/// The packets that passed a port fault since the last report, because they used other ports.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OtherPorts {
+    /// The id of the fault.
+    pub fault: String,
+    /// Generation of the link rules.
+    pub generation: u64,
+    /// Packet counts by port, such as `2380/tcp`.
+    pub packets: Vec<(String, u64)>,
+}
