@@ -529,49 +529,24 @@ pub(crate) fn mode(text: &str) -> Result<Mode, ParseError> {
 
 /// Returns the candidate that the input is probably a typo of, at most two edits away.
 pub fn closest<'a>(input: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let input = input.to_lowercase().replace('_', "-");
+    // The cost of a distance is the product of the two lengths.
+    const MAX_COMPARED_CHARS: usize = 64;
+    let comparable = |word: &str| {
+        let start: String = word.chars().take(MAX_COMPARED_CHARS).collect();
+        start.to_lowercase().replace('_', "-")
+    };
+    let input = comparable(input);
     let allowed = match input.chars().count() {
         0..=2 => 0,
         3..=5 => 1,
         _ => 2,
     };
     known
-        .map(|name| {
-            let distance = edit_distance(&input, &name.to_lowercase().replace('_', "-"));
-            (distance, name)
-        })
+        .map(|name| (strsim::osa_distance(&input, &comparable(name)), name))
         .filter(|(distance, _)| *distance <= allowed)
         // Typos are rare in the first character.
         .min_by_key(|(distance, name)| (*distance, name.chars().next() != input.chars().next()))
         .map(|(_, name)| name)
-}
-
-/// Damerau-Levenshtein distance (optimal string alignment): an adjacent transposition counts as one edit.
-fn edit_distance(left: &str, right: &str) -> usize {
-    let left: Vec<char> = left.chars().take(64).collect();
-    let right: Vec<char> = right.chars().take(64).collect();
-    let mut table = vec![vec![0; right.len() + 1]; left.len() + 1];
-    for (i, row) in table.iter_mut().enumerate() {
-        row[0] = i;
-    }
-    for (j, cell) in table[0].iter_mut().enumerate() {
-        *cell = j;
-    }
-    for i in 1..=left.len() {
-        for j in 1..=right.len() {
-            let differs = usize::from(left[i - 1] != right[j - 1]);
-            let mut best = (table[i - 1][j] + 1)
-                .min(table[i][j - 1] + 1)
-                .min(table[i - 1][j - 1] + differs);
-            let swapped =
-                i > 1 && j > 1 && left[i - 1] == right[j - 2] && left[i - 2] == right[j - 1];
-            if swapped {
-                best = best.min(table[i - 2][j - 2] + 1);
-            }
-            table[i][j] = best;
-        }
-    }
-    table[left.len()][right.len()]
 }
 
 /// Formats a duration in plan syntax: `1.5s`, `150ms`, `250us`.

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeSet;
 
+use percent_encoding::percent_decode_str;
 use serde::Serialize;
 use serde_json::{Map, Value as Json};
 
-use super::escapes;
 use crate::stored::description::is_setting;
 use crate::system::{Description, EMPTY, MountSource, SecretReference, UNMASKED, unescape_braces};
 
@@ -308,14 +308,7 @@ fn first_word(text: &str) -> &str {
 }
 
 fn percent_decode(text: &str) -> String {
-    let (text, mut at, mut decoded) = (text.as_bytes(), 0, Vec::new());
-    while let Some(&byte) = text.get(at) {
-        let escape = escapes::readings(text, at).nth(1).filter(|_| byte == b'%');
-        let (value, end) = escape.unwrap_or((byte.into(), at + 1));
-        decoded.push(value as u8);
-        at = end;
-    }
-    String::from_utf8_lossy(&decoded).into_owned()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]

@@ -257,8 +257,7 @@ impl Diagnostics {
             column: decode_failure.column,
             length: 1,
         };
-        let help = decode_failure.help(&self.files[file.0].0);
-        self.error_with_help(span, &decode_failure.reason, help);
+        self.error_with_help(span, &decode_failure.reason, decode_failure.help);
     }
 
     /// Records a remark that does not fail the input, unless it is recorded already.

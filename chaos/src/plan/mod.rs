@@ -14,6 +14,7 @@ mod ordering;
 
 mod compose;
 mod confusables;
+mod delimiters;
 mod disks;
 mod display;
 mod error;

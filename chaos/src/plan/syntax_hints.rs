@@ -1,8 +1,8 @@
 //! Turns YAML syntax errors into diagnostics with hints.
 
-use super::confusables;
 use super::error::{Diagnostics, SourceSpan};
 use super::raw::is_item_key;
+use super::{confusables, delimiters};
 
 /// The error message with which `yaml` rejects a tag.
 pub(super) const TAGGED: &str = "tagged value";
@@ -28,7 +28,7 @@ pub(super) fn add_error(
         _ if context.indentation().contains('\t') => "a tab in the indentation".to_owned(),
         other => format!("invalid YAML: {other}"),
     };
-    if let Some((line, column)) = confusables::open_quote(lines).filter(|(at, _)| *at < span.line) {
+    if let Some((line, column)) = delimiters::open_quote(lines).filter(|(at, _)| *at < span.line) {
         // The parser took everything from there to the next quote as one string.
         let span = SourceSpan {
             line,
@@ -80,11 +80,20 @@ impl<'a> ErrorContext<'a> {
         if intended == ' ' {
             let code = u32::from(actual);
             return Some(format!(
-                "this line contains a non-ASCII space (U+{code:04X}); retype it"
+                "a non-ASCII space (U+{code:04X}) is on this line or the line above; retype it"
             ));
         }
         let help = format!("`{actual}` only looks like `{intended}`; type the ASCII character");
         Some(help)
+    }
+
+    /// The hint for a confusable space or dash before or after the key, on the error's line or the line above.
+    fn confusable_structure_hint(&self) -> Option<String> {
+        [self.source, self.above].into_iter().find_map(|line| {
+            let first = line.trim_start_matches(' ').chars().next()?;
+            let edges = std::iter::once(first).chain(confusables::after_key(line));
+            self.confusable_hint(&edges.collect::<String>())
+        })
     }
 
     fn help(&self) -> String {
@@ -92,6 +101,10 @@ impl<'a> ErrorContext<'a> {
         let item = self.source.trim_start();
         let fixed = if self.indentation().contains('\t') {
             "YAML does not allow tabs for indentation; use spaces"
+        } else if item.starts_with("```") {
+            "remove the Markdown code fence"
+        } else if let Some(help) = self.confusable_structure_hint() {
+            return help;
         } else if item.starts_with('-') && !item.starts_with("- ") && item.contains(": ") {
             "put a space after the `-`"
         } else if parser_message.contains("mapping values are not allowed")
@@ -256,6 +269,19 @@ mod tests {
                 "  - {at: 1s， as: ann, say: x}",
                 "4:16 `，` only looks like `,`; type the ASCII character",
             ),
+            (
+                "  - {at: 1s, as: ann, say: “x”}",
+                "4:28 type `\"` instead; if it is part of the text, put ASCII quotes around the text",
+            ),
+            (
+                "  – at: 1s\n    as: ann",
+                "5:7 `–` only looks like `-`; type the ASCII character",
+            ),
+            (
+                "  - at:\u{a0}1s\n    as: ann",
+                "5:7 a non-ASCII space (U+00A0) is on this line or the line above; retype it",
+            ),
+            ("```", "4:1 remove the Markdown code fence"),
         ] {
             assert_eq!(reported(item), help, "{item}");
         }

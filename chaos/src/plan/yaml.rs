@@ -10,7 +10,8 @@ use std::fmt;
 
 use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 
-use super::confusables::{self, MAX_DEPTH};
+use super::confusables;
+use super::delimiters::{self, MAX_DEPTH};
 use super::error::{Diagnostics, FileId, SourceSpan};
 use super::syntax_hints::{self, TAGGED, TOO_LARGE};
 
@@ -173,30 +174,30 @@ fn read_with_tags(
     max_bytes: usize,
     errors: &mut Diagnostics,
 ) -> Option<YamlNode> {
-    let parsed = match confusables::normalize(text) {
-        Ok(parsed) => parsed,
-        Err(deep) => {
-            let span = span(file, deep.line, deep.column);
-            let message = format!("nesting is deeper than {MAX_DEPTH} levels");
-            errors.error_with_help(
-                span,
-                message,
-                "is a closing bracket missing on a line above?",
-            );
-            return None;
-        }
-    };
     let lines = Lines {
         tags,
         bytes_left: Cell::new(max_bytes),
-        ..Lines::new(&parsed)
+        ..Lines::new(text)
     };
+    if let Some((line, column)) = delimiters::too_deep(&lines.lines) {
+        let message = format!("nesting is deeper than {MAX_DEPTH} levels");
+        let help = "is a closing bracket missing on a line above?";
+        errors.error_with_help(span(file, line, column), message, help);
+        return None;
+    }
+    if let Some((line, column, separator)) = delimiters::unicode_line_separator(&lines.lines) {
+        let code = u32::from(separator);
+        let message = format!("a Unicode line separator (U+{code:04X})");
+        let help = format!("delete it, or write `\\u{code:04X}` in a double-quoted string");
+        errors.error_with_help(span(file, line, column), message, help);
+        return None;
+    }
     let mut slot = None;
     let seed = NodeSeed {
         lines: &lines,
         slot: &mut slot,
     };
-    match seed.deserialize(serde_yaml::Deserializer::from_str(&parsed)) {
+    match seed.deserialize(serde_yaml::Deserializer::from_str(text)) {
         Ok(()) => {}
         // The root itself is a scalar.
         Err(_) if matches!(slot, Some(Visited::Scalar(_))) => {}
@@ -219,6 +220,8 @@ fn read_with_tags(
     let start = span(file, 1, 1);
     let mut root = slot?.into_node(start);
     fill_spans(&mut root, start);
+    // The tree is sound despite these errors, and `source_of` needs it for plans that earlier releases accepted.
+    confusables::report(&root, errors);
     Some(root)
 }
 
@@ -503,7 +506,7 @@ fn located_node(lines: &Lines, line: usize, column: usize, scalar: Scalar) -> Ya
         Scalar::String(text) => {
             let offset = text_offset(rest, &text);
             Content::Text(Text {
-                text: confusables::restore_line_ends(text),
+                text,
                 original: None,
                 is_plain: !is_tagged_string && !rest.starts_with(['"', '\'', '|', '>']),
                 offset,

@@ -1,5 +1,5 @@
-//! Tests that plans and scripts parse the same in every encoding, and with the confusable characters that word
-//! processors, web pages and phones substitute.
+//! Tests that plans and scripts parse the same in every supported encoding, and that the confusable characters of word
+//! processors and web pages never change a plan silently.
 
 use std::fs;
 use std::path::Path;
@@ -25,34 +25,21 @@ fn encodings(text: &str) -> Vec<Vec<u8>> {
     let marked = format!("\u{feff}{crlf}");
     vec![
         crlf.into_bytes(),
-        text.replace('\n', "\r").into_bytes(),
         marked.clone().into_bytes(),
         utf16(&marked, u16::to_le_bytes),
         utf16(&marked, u16::to_be_bytes),
-        utf16(text, u16::to_le_bytes),
     ]
 }
 
-/// Mangles text as a web page or a word processor would.
-fn pasted(text: &str) -> String {
-    let lines = text.lines().map(|line| {
-        let content = line.trim_start_matches(' ');
-        let indentation = "\u{a0}".repeat(line.len() - content.len());
-        let item = match content.strip_prefix("- ") {
-            Some(rest) => format!("–\u{a0}{rest}"),
-            None => content.to_owned(),
-        };
-        format!("{indentation}{item}\u{a0}\n")
-    });
-    let text: String = lines.collect();
-    // Recognize the quotes around whole values by their neighbours.
-    let begin = [": \"", "[\"", "{\"", ", \""];
-    let end = ["\",", "\"}", "\"]", "\":", "\"\u{a0}"];
-    let curly = |text: String, quotes: &[&str], quote: &str| {
-        let one = |text: String, plain: &&str| text.replace(*plain, &plain.replace('"', quote));
-        quotes.iter().fold(text, one)
-    };
-    curly(curly(text, &begin, "“"), &end, "”")
+/// The text as web pages and word processors mangle it, in one way each.
+fn pasted(text: &str) -> [String; 5] {
+    [
+        format!("```yaml\n{text}```\n"),
+        text.replace("\n  ", "\n\u{a0}\u{a0}"),
+        text.replace('\n', "\u{a0}\n"),
+        text.replace("  - ", "  – "),
+        text.replace(": \"", ": “").replace("\"}", "”}"),
+    ]
 }
 
 #[test]
@@ -61,10 +48,7 @@ fn a_plan_is_the_same_however_its_file_was_saved() {
     for path in files("plans") {
         let text = fs::read_to_string(&path).expect("a plan");
         let plan = load(text.as_bytes(), dir.path());
-        let mut variants = encodings(&text);
-        variants.push(format!("```yaml\n{text}```\n").into_bytes());
-        variants.push(pasted(&text).into_bytes());
-        for bytes in variants {
+        for bytes in encodings(&text) {
             let again = load(&bytes, dir.path());
             let decoded = String::from_utf8_lossy(&bytes);
             assert_eq!(
@@ -73,6 +57,19 @@ fn a_plan_is_the_same_however_its_file_was_saved() {
                 "{}\n{decoded}",
                 path.display()
             );
+        }
+    }
+}
+
+#[test]
+fn a_pasted_plan_is_refused_or_unchanged() {
+    for path in files("plans") {
+        let text = fs::read_to_string(&path).expect("a plan");
+        let plan = plan::parse(&path, &text).expect("a valid plan");
+        for mangled in pasted(&text) {
+            if let Ok(again) = plan::parse(&path, &mangled) {
+                assert_eq!(difference(&again, &plan), None, "{mangled}");
+            }
         }
     }
 }

@@ -1,8 +1,7 @@
 //! Decoding, sanitizing and formatting of user-facing text.
 //!
-//! [`decode()`] converts a file's bytes to text, detecting the encoding and normalizing line endings. [`message`],
-//! [`sanitize()`] and [`truncate`] make text safe to print, and [`count`], [`time`] and similar functions format quantities and
-//! durations.
+//! [`decode()`] converts a file's bytes to text. [`message`], [`sanitize()`] and [`truncate`] make text safe to print,
+//! and [`count`], [`time`] and similar functions format quantities and durations.
 
 mod decode;
 mod numbers;

@@ -6,6 +6,7 @@ use std::fmt::Write;
 use clap::builder::StyledStr;
 use clap::builder::styling::Styles;
 use paxosctl_engine::fault::{FaultEffect, FaultKind};
+use textwrap::{Options, WordSplitter};
 
 use super::inject::{command_name, manual_fault_kinds};
 
@@ -109,7 +110,8 @@ pub fn template() -> StyledStr {
         text,
         "{header}Faults{header:#}, for a cluster started by `up`:"
     );
-    for line in wrap(&all_fault_commands(), COLUMNS - 2) {
+    let options = Options::new(COLUMNS - 2).word_splitter(WordSplitter::NoHyphenation);
+    for line in textwrap::wrap(&all_fault_commands(), options) {
         let _ = writeln!(text, "  {literal}{line}{literal:#}");
     }
     let _ = write!(
@@ -118,23 +120,6 @@ pub fn template() -> StyledStr {
          {header}Paxos chat:{header:#} {literal}{CHAT_ONLY}{literal:#}{{after-help}}"
     );
     text.into()
-}
-
-/// Wraps text at spaces to at most `columns`. A longer word is not broken.
-fn wrap(text: &str, columns: usize) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    for word in text.split(' ') {
-        let line = lines.last_mut().expect("there is one");
-        if line.is_empty() {
-            line.push_str(word);
-        } else if line.chars().count() + 1 + word.chars().count() <= columns {
-            line.push(' ');
-            line.push_str(word);
-        } else {
-            lines.push(word.to_owned());
-        }
-    }
-    lines
 }
 
 #[cfg(test)]
@@ -158,11 +143,5 @@ mod tests {
         all.sort_unstable();
         listed.sort_unstable();
         assert_eq!(listed, all);
-    }
-
-    #[test]
-    fn long_lists_wrap() {
-        assert_eq!(wrap("one two three", 8), ["one two", "three"]);
-        assert_eq!(wrap("wherever it is", 3), ["wherever", "it", "is"]);
     }
 }

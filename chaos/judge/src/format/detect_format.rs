@@ -67,6 +67,13 @@ pub(crate) fn detect_format(head: &[u8]) -> Result<FileFormat, ImportError> {
             *help,
         ));
     }
+    if head.iter().take(2).any(|byte| *byte == 0) {
+        return Err(ImportError::new(
+            0,
+            "cannot read the history: it is binary data, UTF-32, or UTF-16 without a byte-order mark",
+            "convert it to UTF-8, as in: iconv -f UTF-16LE -t UTF-8 FILE > history.edn",
+        ));
+    }
     // Recognize a log by its operation lines, because its other lines may start with anything.
     let text = String::from_utf8_lossy(head);
     let is_operation = |line: &str| {

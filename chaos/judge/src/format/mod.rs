@@ -14,9 +14,9 @@ pub(crate) mod pool;
 pub(crate) mod scalar;
 pub(crate) mod value;
 
-use std::io::{BufRead, Cursor, Read};
+use std::io::{BufRead, BufReader, Cursor, Read};
 
-use paxosctl_text::{DecodeError, decode};
+use encoding_rs_io::DecodeReaderBytesBuilder;
 
 pub(crate) use detect_format::FileFormat;
 use detect_format::detect_format;
@@ -68,6 +68,8 @@ impl ImportError {
 
 /// Number of leading bytes examined to detect the format.
 const SNIFF_BYTES: u64 = 1 << 16;
+/// Size of the reads after the leading bytes.
+const BUFFER_BYTES: usize = 1 << 16;
 
 /// A parsed file, before a model interprets it.
 pub(crate) struct ParsedFile {
@@ -77,40 +79,20 @@ pub(crate) struct ParsedFile {
     pub ordered_by_time: bool,
 }
 
-/// Detects the format and returns a reader for the whole file. UTF-8 is streamed; UTF-16 is decoded in memory.
+/// Detects the format and returns a reader for the whole file, as UTF-8 without a byte-order mark.
 pub(crate) fn sniff_format(
     input: &mut dyn BufRead,
 ) -> Result<(FileFormat, impl BufRead), ImportError> {
-    let mut read = |head: &mut Vec<u8>, limit: u64| {
-        let read = (&mut *input).take(limit).read_to_end(head);
-        read.map_err(|error| ImportError::new(1, format!("cannot be read: {error}"), ""))
-    };
+    let mut decoded = DecodeReaderBytesBuilder::new()
+        .utf8_passthru(true)
+        .strip_bom(true)
+        .build(input);
     let mut head = Vec::new();
-    read(&mut head, SNIFF_BYTES)?;
-    if is_utf16(&head) {
-        read(&mut head, u64::MAX)?;
-        head = decode(head).map_err(encoding_error)?.into_bytes();
-    } else if head.starts_with("\u{feff}".as_bytes()) {
-        head.drain(..3);
-    }
-    let form = detect_format(&head[..head.len().min(SNIFF_BYTES as usize)])?;
-    Ok((form, Cursor::new(head).chain(input)))
-}
-
-/// Detects UTF-16 by its byte-order mark, or by a first character in the ASCII range.
-fn is_utf16(head: &[u8]) -> bool {
-    matches!(
-        head,
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [1..=255, 0, ..] | [0, 1..=255, ..]
-    )
-}
-
-fn encoding_error(error: DecodeError) -> ImportError {
-    ImportError::new(
-        error.line as u64,
-        format!("cannot read the history: {}", error.reason),
-        error.help("FILE".as_ref()),
-    )
+    (decoded.by_ref().take(SNIFF_BYTES).read_to_end(&mut head))
+        .map_err(|error| ImportError::new(1, format!("cannot be read: {error}"), ""))?;
+    let form = detect_format(&head)?;
+    let rest = BufReader::with_capacity(BUFFER_BYTES, decoded);
+    Ok((form, Cursor::new(head).chain(rest)))
 }
 
 pub(crate) fn read(

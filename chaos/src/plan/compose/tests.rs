@@ -84,6 +84,22 @@ fn command(args: &[&str]) -> Command {
 }
 
 #[test]
+fn crlf_changes_neither_compose_files_nor_env_files() {
+    let dir = project(THREE);
+    let read = |line_end: &str| {
+        let variables = "LEVEL=info\nSIZE='1\n2' # two lines\n";
+        for (name, text) in [("compose.yml", THREE), ("kv.env", variables)] {
+            fs::write(dir.path().join(name), text.replace('\n', line_end)).expect("a file");
+        }
+        with_values(unwrap_valid(parse_compose(
+            &dir,
+            "servers: [kv1, kv2, kv3]",
+        )))
+    };
+    assert_eq!(read("\r\n"), read("\n"));
+}
+
+#[test]
 fn services_become_servers_with_all_their_settings() {
     let dir = project(THREE);
     let system = with_values(unwrap_valid(parse_compose(

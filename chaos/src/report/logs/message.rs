@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use anstream::adapter::strip_str;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -47,7 +48,7 @@ pub(crate) struct Message {
 impl Message {
     /// `None` for a blank line.
     pub fn parse(line: &str) -> Option<Message> {
-        let line = without_colours(line.trim_end());
+        let line = strip_str(line.trim_end()).to_string().replace('\t', "    ");
         let (headline, fields, severity) = structured(&line).unwrap_or_else(|| {
             let text = without_timestamp(&line);
             (text.to_owned(), String::new(), plain_severity(&line, text))
@@ -83,17 +84,6 @@ impl Message {
 pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
     let tokens = text.split(|c: char| !c.is_alphanumeric() && c != '/');
     tokens.filter(|token| token.len() > 1 && token.chars().all(char::is_alphabetic))
-}
-
-fn without_colours(line: &str) -> String {
-    let mut parts = line.split("\u{1b}[");
-    let mut text = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        // Skip up to the final byte of the escape sequence.
-        let end = part.find(|ch: char| ('@'..='~').contains(&ch));
-        text.push_str(end.map_or("", |end| &part[end + 1..]));
-    }
-    text.replace('\t', "    ")
 }
 
 /// Drops a leading time of day, with the date and process id before it. A word before it is content, and keeps it.

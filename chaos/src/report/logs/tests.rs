@@ -52,11 +52,7 @@ fn lines_lose_their_timestamps_and_json_becomes_text() {
             "lease ends 13:00:01 sharp",
             Severity::Info,
         ),
-        (
-            "\u{1b}[31mé <b>\u{1b}[0m\u{7}\r",
-            "é <b>\\u{7}",
-            Severity::Info,
-        ),
+        ("\u{1b}[31mé <b>\u{1b}[0m\u{7}\r", "é <b>", Severity::Info),
         (
             r#"{"ts":1,"level":"warn","msg":"slow","a":1,"x":{"y":{"z":"b c"}}}"#,
             r#"slow · y.z="b c" a=1"#,

@@ -412,8 +412,9 @@ fn json_is_read_as_a_list_and_line_by_line() {
 fn binary_input_is_rejected_with_help() {
     for (bytes, expected) in [
         (&b"\x1f\x8b\x08\x00"[..], "gunzip"),
-        (b"\xff\xfe\0\0{\0\0\0", "iconv -f UTF-32"),
-        (b"\xff\xfe{", "half a character"),
+        (b"\xff\xfe\0\0{\0\0\0", "UTF-32"),
+        (b"{\0:\0", "UTF-16 without a byte-order mark"),
+        (b"\0{\0:", "UTF-16 without a byte-order mark"),
         (b"JEPSEN\x00\x01", "history.edn"),
     ] {
         let (_, reason) = import_error(bytes, Register);
@@ -434,13 +435,8 @@ fn a_history_in_utf_16_is_read_as_in_utf_8() {
     for text in [&edn, json, log] {
         let plain = check(text, Register);
         assert_eq!(plain.verdict, NotLinearizable);
-        for (mark, of_unit) in [
-            ("", u16::to_le_bytes as fn(u16) -> [u8; 2]),
-            ("", u16::to_be_bytes),
-            ("\u{feff}", u16::to_le_bytes),
-            ("\u{feff}", u16::to_be_bytes),
-        ] {
-            let units = mark.encode_utf16().chain(text.encode_utf16());
+        for of_unit in [u16::to_le_bytes, u16::to_be_bytes] {
+            let units = "\u{feff}".encode_utf16().chain(text.encode_utf16());
             let bytes: Vec<u8> = units.flat_map(of_unit).collect();
             let history = import(&bytes[..], Register, MEMORY).expect("a history");
             assert_eq!(judge(&history, &BUDGET), plain, "{text}");

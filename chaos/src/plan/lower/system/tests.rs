@@ -299,7 +299,7 @@ fn error_in_multiline_command_points_at_its_line() {
 }
 
 #[test]
-fn descriptions_are_read_as_windows_and_word_processors_save_them() {
+fn descriptions_are_read_as_windows_saves_them() {
     let etcd = builtin("etcd").expect("it is there");
     let same = etcd.description().expect("it is sound");
     let dir = tempfile::tempdir().expect("a directory");
@@ -312,8 +312,6 @@ fn descriptions_are_read_as_windows_and_word_processors_save_them() {
     let variants = [
         etcd.text.replace('\n', "\r\n").into_bytes(),
         [b"\xff\xfe".as_slice(), &utf16].concat(),
-        etcd.text.replace('"', "”").into_bytes(),
-        etcd.text.replace(" --", "\u{a0}--").into_bytes(),
     ];
     for bytes in variants {
         std::fs::write(&path, bytes).expect("written");

@@ -1,4 +1,7 @@
 //! Removes terminal escape sequences (ECMA-48), such as colour codes, from a stream of bytes.
+//!
+//! `anstream` does not fit here: after an unterminated sequence it drops whole lines, which could hide a panic or a
+//! forbidden event.
 
 const ESC: u8 = 0x1b;
 const BEL: u8 = 0x07;
