@@ -86,11 +86,11 @@ impl EventWeights {
 /// The random source of a fault's parameters.
 #[derive(Debug)]
 pub struct ParameterDraw<'a> {
-    pub(crate) rng: &'a mut ChaCha8Rng,
+    pub rng: &'a mut ChaCha8Rng,
     /// Seconds per pace.
-    pub(crate) pace: f64,
+    pub pace: f64,
     /// A random percentage, for a fault that affects only some messages.
-    pub(crate) percent: i32,
+    pub percent: i32,
 }
 
 impl ParameterDraw<'_> {

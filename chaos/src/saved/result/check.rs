@@ -115,7 +115,7 @@ impl CheckResult {
     }
 
     /// Makes a check inconclusive that has no violations.
-    pub(crate) fn make_inconclusive(&mut self, code: ReasonCode, evidence: String) {
+    pub fn make_inconclusive(&mut self, code: ReasonCode, evidence: String) {
         assert_ne!(
             self.outcome,
             Outcome::Violated,

@@ -105,7 +105,6 @@ impl ExternalBackend {
                 Some(command) => self.ask_leader(command, None, Some(key.clone()), &client_servers),
                 None => Err("there is no leader probe".to_owned()),
             },
-            Some(_) => Err("no probe answers that".to_owned()),
         };
         self.add_probe(search, query.map(ServerQuery::unknown))
     }
