@@ -36,7 +36,7 @@ pub use crate::explore::summary::{
     RunCounts, TriggerCounts,
 };
 pub use annotations::{Annotation, workflow_commands};
-pub use delayed_passes::DelayedPasses;
+use delayed_passes::DelayedPasses;
 pub use group_failures::{FailureGroups, describe_repeats, format_seeds};
 pub(crate) use html::escaped;
 pub use html::{DRAWING, HtmlCell, HtmlTables, STYLE, Section, html_index, html_of_tables};
@@ -50,6 +50,6 @@ pub use real_vs_sim::{COMPARISON_HEADER, ModeComparison, compare_modes};
 
 pub use document::terminal::{TerminalStyle, wrap_text};
 pub use schema::RESULT_SCHEMA;
-pub use series::SeriesReport;
+pub use series::{CheckDamage, FailedRun, PassCounts, Series, describe_passes};
 pub use text::{escape_ci_commands, fit, sanitize, truncate};
 pub use timeline::{Timeline, leader_changes};

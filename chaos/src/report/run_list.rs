@@ -53,15 +53,10 @@ impl RunResult {
             max_bytes / 2,
         );
         let mut rest = Blocks::default();
-        rest.texts(
-            0,
-            (rows.len() > max_rows).then(|| {
-                format!(
-                    "{} passed.",
-                    count((rows.len() - max_rows) as u64, "more run")
-                )
-            }),
-        );
+        if rows.len() > max_rows {
+            let more = count((rows.len() - max_rows) as u64, "more run");
+            rest.text(0, format!("{more} passed."));
+        }
         let modes = compare_modes(results);
         rest.table(
             ReportTable::plain(COMPARISON_HEADER, &[], modes.iter().map(|row| row.cells())),
@@ -80,19 +75,11 @@ impl RunResult {
                     && (&other.plan, other.world) == (&result.plan, result.world)
             });
             let others = Vec::from_iter(others.map(|(other, _)| other.seed));
-            let mut repeats = Blocks::default();
-            repeats.texts(
-                0,
-                (!others.is_empty()).then(|| {
-                    format!(
-                        "{}, seed {}: {}",
-                        result.plan,
-                        result.seed,
-                        describe_repeats(&others)
-                    )
-                }),
-            );
-            page.write(&repeats);
+            if !others.is_empty() {
+                let mut repeats = Blocks::default();
+                repeats.text(0, about_run(result, &describe_repeats(&others)));
+                page.write(&repeats);
+            }
         }
         page.finish()
     }
@@ -105,39 +92,26 @@ fn remarks(results: &[RunResult]) -> Blocks {
         .iter()
         .filter(|result| !result.passed())
         .chain(results);
-    out.texts(
-        0,
-        gravest_first.find_map(|result| {
-            Some(format!(
-                "{}, seed {}: {}",
-                result.plan,
-                result.seed,
-                result.headlines().first()?
-            ))
-        }),
-    );
+    let gravest =
+        gravest_first.find_map(|result| Some(about_run(result, result.headlines().first()?)));
+    out.texts(0, gravest);
     let replaced: usize = results
         .iter()
         .map(|result| result.replaced_runs.len())
         .sum();
-    out.texts(
-        0,
-        (replaced > 0).then(|| {
-            format!(
-                "Other seeds replaced {} in which a fault had no effect, or a check had nothing to compare.",
-                count(replaced as u64, "run")
-            )
-        }),
-    );
+    if replaced > 0 {
+        let runs = count(replaced as u64, "run");
+        out.text(0, format!("Other seeds replaced {runs} in which a fault had no effect, or a check had nothing to compare."));
+    }
     let mut delayed = DelayedPasses::default();
     results.iter().for_each(|result| delayed.add(result));
-    out.texts(
-        0,
-        RunResult::shortfall_warnings(results)
-            .into_iter()
-            .chain(delayed.note()),
-    );
+    out.texts(0, RunResult::shortfall_warnings(results));
+    out.texts(0, delayed.note());
     out
+}
+
+fn about_run(result: &RunResult, text: &str) -> String {
+    format!("{}, seed {}: {text}", result.plan, result.seed)
 }
 
 /// `earlier` is the seed of an earlier run with the same failure.

@@ -1,5 +1,6 @@
 //! Checks a saved run: reads its history back from disk and produces the result.
 
+use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};
 use std::panic::resume_unwind;
@@ -234,14 +235,29 @@ pub fn while_running(
 /// # Errors
 /// The plan cannot be read.
 pub fn saved_plan(dir: &RunDir) -> Result<Plan, Failure> {
-    let path = dir.resolved_plan();
-    let text = fs::read_to_string(&path).map_err(|error| Failure::file("read", &path, error))?;
-    serde_json::from_slice(text.as_bytes()).map_err(|error| {
-        Failure::Usage(format!(
-            "{} is not a plan that a run saved: {error}",
-            path.display()
-        ))
+    read_saved(&dir.resolved_plan(), "a plan that a run saved", |text| {
+        serde_json::from_slice(text.as_bytes())
     })
+}
+
+/// Loads the result that the run saved.
+///
+/// # Errors
+/// The result cannot be read.
+pub fn saved_result(dir: &RunDir) -> Result<RunResult, Failure> {
+    read_saved(&dir.result(), "a valid result", RunResult::from_json)
+}
+
+/// # Errors
+/// The file cannot be read, or is not the `expected` kind of file.
+pub fn read_saved<T, E: Display>(
+    path: &Path,
+    expected: &str,
+    parse: impl FnOnce(&str) -> Result<T, E>,
+) -> Result<T, Failure> {
+    let text = fs::read_to_string(path).map_err(|error| Failure::file("read", path, error))?;
+    parse(&text)
+        .map_err(|error| Failure::Usage(format!("{} is not {expected}: {error}", path.display())))
 }
 
 /// Maps a result to the command's exit status.

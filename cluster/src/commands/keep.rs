@@ -18,9 +18,7 @@ use paxosctl_engine::shrink::{FailureRate, target_check};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::{count, sanitize};
 
-use super::shrink::{
-    Measured, MinimizeOptions, Reference, SHRUNK_FILE, programs_checksum, saved_result,
-};
+use super::shrink::{Measured, MinimizeOptions, Reference, SHRUNK_FILE, programs_checksum};
 use super::{check_run, explore};
 use crate::cli::KeepArgs;
 use crate::exit::{Exit, Failure};
@@ -41,7 +39,7 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
     let shrunk = plans::load(&run.path().join(SHRUNK_FILE)).map_err(Failure::invalid_plan)?;
     let failing = RunDir::open(&run.path().join(Explanation::RUN_DIR));
     let failing = failing.as_ref().unwrap_or(&run);
-    let result = saved_result(failing)?;
+    let result = check_run::saved_result(failing)?;
     let explanation = result.explanation.as_ref();
     let check = explanation
         .map(|it| it.check.as_str())

@@ -1,6 +1,7 @@
 //! `report`: renders a saved run's result without checking it again.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 
 use paxosctl_engine::result::{RunResult, SCHEMA_VERSION};
 
@@ -30,7 +31,7 @@ pub fn report(args: ReportArgs) -> Result<Exit, Failure> {
             };
         }
         // A run directory may be named `merge`.
-        Some(ReportCommand::Merge { .. }) if !std::path::Path::new("merge").exists() => {
+        Some(ReportCommand::Merge { .. }) if !Path::new("merge").exists() => {
             let usage =
                 "`report merge` needs the directories of the shards: `paxosctl report merge DIR…`";
             return Err(Failure::Usage(usage.into()));
@@ -60,15 +61,31 @@ pub fn report(args: ReportArgs) -> Result<Exit, Failure> {
     Ok(Exit::Success)
 }
 
+/// The file that `read` finds in `dir`, or else those up to `levels` below it: CI systems collect all artifacts in one directory.
+pub(super) fn read_below<T, E>(
+    dir: &Path,
+    levels: u32,
+    read: &dyn Fn(&Path) -> Result<Option<T>, E>,
+) -> Result<Vec<T>, E> {
+    if let Some(own) = read(dir)? {
+        return Ok(vec![own]);
+    }
+    if levels == 0 {
+        return Ok(Vec::new());
+    }
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    let mut below: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    below.sort();
+    let mut found = Vec::new();
+    for dir in &below {
+        found.extend(read_below(dir, levels - 1, read)?);
+    }
+    Ok(found)
+}
+
 fn saved_result(dir: &RunDir) -> Result<RunResult, Failure> {
     let path = dir.result();
-    let text = fs::read_to_string(&path).map_err(|error| Failure::file("read", &path, error))?;
-    let result = RunResult::from_json(&text).map_err(|error| {
-        Failure::Usage(format!(
-            "{} is not a result that a run saved: {error}",
-            path.display()
-        ))
-    })?;
+    let result = check_run::read_saved(&path, "a result that a run saved", RunResult::from_json)?;
     if result.schema_version != SCHEMA_VERSION {
         return Err(Failure::Usage(format!(
             "{} has schema version {}, and this program reads version {SCHEMA_VERSION}; `paxosctl check` checks the run again",

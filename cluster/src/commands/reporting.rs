@@ -44,11 +44,9 @@ struct CollectedResult {
 }
 
 impl Reports {
-    /// Stdout always gets a report: tables, unless another format is requested there.
-    ///
     /// # Errors
     /// HTML for several runs was requested without a file name, or a report would replace an input.
-    pub fn new(mut requested: Vec<Report>, several_runs: bool) -> Result<Reports, Failure> {
+    pub fn new(requested: Vec<Report>, several_runs: bool) -> Result<Reports, Failure> {
         check_outputs(&requested)?;
         let page = |report: &Report| report.kind == ReportKind::Html && report.path.is_none();
         if several_runs && requested.iter().any(page) {
@@ -58,14 +56,8 @@ impl Reports {
                     .into(),
             ));
         }
-        if requested.iter().all(|report| report.path.is_some()) {
-            requested.push(Report {
-                kind: ReportKind::Table,
-                path: None,
-            });
-        }
         Ok(Reports {
-            requested,
+            requested: with_stdout_report(requested),
             several_runs,
             verbose: false,
             collected: Mutex::default(),
@@ -291,6 +283,17 @@ impl Reports {
     }
 }
 
+/// Stdout always gets a report: tables, unless another format is requested there.
+pub(super) fn with_stdout_report(mut requested: Vec<Report>) -> Vec<Report> {
+    if requested.iter().all(|report| report.path.is_some()) {
+        requested.push(Report {
+            kind: ReportKind::Table,
+            path: None,
+        });
+    }
+    requested
+}
+
 /// Table style for files: no escape sequences and no width limit.
 const FILE_STYLE: TerminalStyle = TerminalStyle {
     width: None,
@@ -310,12 +313,6 @@ pub fn page(checked: &CheckedRun) -> String {
     checked
         .result
         .html(checked.timeline.as_ref(), sequence.as_deref())
-}
-
-/// Renders the HTML report that is saved in the run's directory.
-pub fn saved_page(checked: &CheckedRun) -> String {
-    let sequence = checked.sequence.as_ref().map(section);
-    (checked.result).html_in_run_dir(checked.timeline.as_ref(), sequence.as_deref())
 }
 
 /// Adds a run's name to a path: `out/runs.html` and `churn-s7` give `out/runs-churn-s7.html`.

@@ -6,7 +6,7 @@ mod processes;
 mod rate;
 mod runner;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use paxosctl_engine::chat::sim::{self, PlantedBug, SimOptions};
 use paxosctl_engine::plan::{Plan, TrafficAction, shell_path};
@@ -15,7 +15,7 @@ use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::shrink::{Budget, ShrinkResult, StopReason, shrink, target_check};
 use paxosctl_engine::under_test::ExecutionMode;
 
-use super::check_run;
+use super::check_run::{self, saved_result};
 use super::event_format::count;
 use crate::cli::ShrinkArgs;
 use crate::exit::{Exit, Failure};
@@ -259,15 +259,6 @@ fn describe_plan(
 
 fn indented(text: &str) -> String {
     text.lines().map(|line| format!("    {line}\n")).collect()
-}
-
-pub(super) fn saved_result(dir: &RunDir) -> Result<RunResult, Failure> {
-    let path: PathBuf = dir.result();
-    let text =
-        std::fs::read_to_string(&path).map_err(|error| Failure::file("read", &path, error))?;
-    serde_json::from_slice(text.as_bytes()).map_err(|error| {
-        Failure::Usage(format!("{} is not a valid result: {error}", path.display()))
-    })
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use paxosctl_engine::result::RunResult;
 use paxosctl_engine::under_test::ExecutionMode;
 use tempfile::TempDir;
 
-use super::shrink::saved_result;
+use super::check_run::saved_result;
 use crate::exit::Failure;
 use crate::process::{file_limit, trial};
 use crate::state::RunDir;

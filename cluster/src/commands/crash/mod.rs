@@ -26,7 +26,8 @@ use self::overtime::notify_after;
 use self::record::{Recorder, Run};
 use super::check_run;
 use super::reporting::Reports;
-use super::run::save;
+use super::run::stages::report::write_page;
+use super::run::stages::{prepare, save};
 use crate::backend::external::{SmokeCluster, check_pinned, pin_images};
 use crate::cli::CrashArgs;
 use crate::crash::{
@@ -127,7 +128,7 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
         None => {
             let location = args.out.clone();
             let location = location.map_or(RunLocation::Crashes(home()), RunLocation::Out);
-            save::create_run_dir(&location, &plan, seed)?
+            prepare::create_run_dir(&location, &plan, seed)?
         }
     };
     let description = &description.clone();
@@ -155,7 +156,8 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
     let mut checked = check_run::saved_run(&dir, &plan)?;
     let system = shell_path(&args.system);
     checked.result.command = format!("paxosctl crash {system} --seed {seed}{options}");
-    let mut checked = save::finish(&dir, checked, run.truncated)?;
+    save::save_result(&dir, &mut checked, run.truncated)?;
+    write_page(&dir, &checked)?;
     reports.report_to_ci(&checked.result, &plan);
     reports.collect(&checked)?;
     reports.show_details(&checked)?;

@@ -27,7 +27,8 @@ use paxosctl_text::sanitize;
 
 use super::super::check_run;
 use super::super::event_format::count;
-use super::super::run::save;
+use super::super::run::record_history;
+use super::super::run::stages::prepare;
 use super::service::Service;
 use crate::backend::external::{ExternalBackend, InitialData, SmokeCluster};
 use crate::crash::{
@@ -165,7 +166,7 @@ impl Recorder<'_> {
         let dir = self.dir;
         dir.remove_recording()
             .map_err(|error| Failure::file("empty", dir.path(), error))?;
-        save::begin(dir, plan, self.seed)?;
+        prepare::begin(dir, plan, self.seed)?;
         let mut display = self.board.run(None);
         display.message(reason);
         display.finish();
@@ -196,7 +197,7 @@ impl Recorder<'_> {
         let ready = target.time_origin();
         let (mut lines, mut shortfall) = (Vec::new(), None);
         let mut service = Service::default();
-        let (outcome, cut) = save::record_history(self.dir, |sink, is_full| {
+        let (outcome, cut) = record_history(self.dir, |sink, is_full| {
             run_loop::run(
                 plan,
                 self.seed,

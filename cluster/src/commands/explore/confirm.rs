@@ -1,6 +1,7 @@
 //! Repeats the findings of a simulated search: exactly, and in real time.
 
 use std::fs;
+use std::path::Path;
 
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::report::Confirmation;
@@ -10,7 +11,7 @@ use paxosctl_engine::under_test::ExecutionMode;
 
 use super::super::check_run::saved_plan;
 use super::super::run::deterministic::CoverageUse;
-use super::super::run::unattended;
+use super::super::run::stages::run_trial;
 use super::session::Session;
 use super::storage;
 use crate::backend::external::simulation::real_time_refusal;
@@ -74,32 +75,15 @@ impl Session<'_> {
         }
         self.progress.event(&format!("replaying {run}"));
         let (plan, dir) = (saved_plan(first)?, self.storage.work_dir("replay"));
-        unattended::run(
-            &plan,
-            ExecutionMode::Simulation,
-            &dir,
-            self.interrupt,
-            None,
-            CoverageUse::None,
-        )?;
+        self.run_in(&dir, &plan, ExecutionMode::Simulation)?;
         let is_same =
             RunDir::open(&dir).is_ok_and(|second| is_replay(first, &second) == Some(true));
         storage::remove(&dir);
         Ok((!self.interrupt.is_set()).then_some(is_same))
     }
 
-    fn run_once(&mut self, plan: &Plan) -> Result<RunResult, Failure> {
-        let dir = self.storage.work_dir("minimized");
-        let checked = unattended::run(
-            plan,
-            ExecutionMode::Processes,
-            &dir,
-            self.interrupt,
-            None,
-            CoverageUse::None,
-        )?;
-        storage::remove(&dir);
-        Ok(checked.result)
+    fn run_in(&self, dir: &Path, plan: &Plan, mode: ExecutionMode) -> Result<RunResult, Failure> {
+        Ok(run_trial(plan, mode, dir, self.interrupt, None, CoverageUse::None)?.result)
     }
 
     fn rate_in_real_time(
@@ -109,7 +93,9 @@ impl Session<'_> {
     ) -> Result<Option<[u32; 2]>, Failure> {
         let mut runs = 0;
         for _ in (0..MAX_REAL_RUNS).take_while(|_| !self.interrupt.is_set()) {
-            let result = self.run_once(plan)?;
+            let dir = self.storage.work_dir("minimized");
+            let result = self.run_in(&dir, plan, ExecutionMode::Processes)?;
+            storage::remove(&dir);
             if Signature::with_key(&result, signature).is_some() {
                 return Ok(Some([1, runs + 1]));
             }

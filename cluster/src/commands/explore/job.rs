@@ -13,7 +13,7 @@ use paxosctl_engine::under_test::ExecutionMode;
 
 use super::super::check_run::CheckedRun;
 use super::super::run::deterministic::CoverageUse;
-use super::super::run::unattended;
+use super::super::run::stages::run_trial;
 use crate::backend::external::file_operations;
 use crate::exit::Failure;
 use crate::interrupt::Interrupt;
@@ -98,7 +98,7 @@ impl Job {
 
     /// Runs the trial, and reads from its files what later plans are generated from.
     pub fn execute(&self, mode: ExecutionMode) -> Finished {
-        let checked = unattended::run(
+        let checked = run_trial(
             &self.plan,
             mode,
             &self.dir,

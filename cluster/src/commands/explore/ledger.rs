@@ -7,7 +7,8 @@ use std::path::Path;
 use paxosctl_engine::explore::Ledger;
 use paxosctl_text::decode;
 
-use super::report::{read_below, replace};
+use super::super::report::read_below;
+use super::report::replace;
 use crate::exit::Failure;
 
 pub(super) const FILE: &str = "ledger.json";

@@ -10,8 +10,10 @@ use paxosctl_engine::explore::Ledger;
 use paxosctl_engine::report::{Ending, Exploration, TerminalStyle};
 use paxosctl_engine::result::{CodeCoverage, Verdict};
 
+use super::super::check_run::read_saved;
 use super::super::event_format::count;
-use super::super::reporting::write;
+use super::super::report::read_below;
+use super::super::reporting::{with_stdout_report, write};
 use super::ledger;
 use crate::cli::{Report, ReportKind};
 use crate::exit::{Exit, Failure};
@@ -82,12 +84,10 @@ pub(in crate::commands) fn show(
     requested: &[Report],
     is_verbose: bool,
 ) -> Result<(), Failure> {
-    let table = Report {
-        kind: ReportKind::Table,
-        path: None,
-    };
-    let is_silent = requested.iter().all(|report| report.path.is_some());
-    for report in is_silent.then_some(&table).into_iter().chain(requested) {
+    let mut reports = with_stdout_report(requested.to_vec());
+    // Default tables come first, so that a file that cannot be written does not hide the result.
+    reports.rotate_left(requested.len());
+    for report in reports {
         let path = report.path.as_deref();
         let style = TerminalStyle {
             width: path.is_none().then(width),
@@ -134,35 +134,14 @@ pub(in crate::commands) fn read(dir: &Path) -> Result<Option<Exploration>, Failu
         return Ok(None);
     }
     paxosctl_engine::input_files::record(&path);
-    let text = fs::read_to_string(&path).map_err(|error| Failure::file("read", &path, error))?;
-    let mut exploration = Exploration::from_json(&text).map_err(|error| {
-        let path = path.display();
-        Failure::Usage(format!(
-            "{path} is not a report that `explore` saved: {error}"
-        ))
-    })?;
+    let mut exploration = read_saved(
+        &path,
+        "a report that `explore` saved",
+        Exploration::from_json,
+    )?;
     // The directory may have been moved since.
     exploration.dir = dir.display().to_string();
     Ok(Some(exploration))
-}
-
-/// The file that `read` finds in `dir`, or else those up to `levels` below it: CI systems collect all artifacts in one directory.
-pub(super) fn read_below<T, E>(
-    dir: &Path,
-    levels: u32,
-    read: &dyn Fn(&Path) -> Result<Option<T>, E>,
-) -> Result<Vec<T>, E> {
-    if let Some(own) = read(dir)? {
-        return Ok(vec![own]);
-    }
-    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    let mut below: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
-    below.sort();
-    let mut found = Vec::new();
-    for dir in below.iter().filter(|_| levels > 0) {
-        found.extend(read_below(dir, levels - 1, read)?);
-    }
-    Ok(found)
 }
 
 /// Gives one verdict over the shards of an exploration; `None` if the directories hold none. A missing or unfinished

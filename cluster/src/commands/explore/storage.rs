@@ -11,7 +11,8 @@ use paxosctl_engine::explore::PASSING_DIR;
 use paxosctl_engine::plan::{Plan, Project};
 
 use super::super::check_run::CheckedRun;
-use super::super::run::save;
+use super::super::run::stages::report::write_page;
+use super::super::run::stages::{prepare, save};
 use super::report;
 use crate::backend::external::remove_data;
 use crate::crash::ScratchDir;
@@ -124,7 +125,7 @@ impl Storage {
         from: &Path,
         to: &Path,
         plan: &Plan,
-        checked: CheckedRun,
+        mut checked: CheckedRun,
     ) -> Result<(), Failure> {
         if self.saved_bytes + size(from) > MAX_SAVED_BYTES && plan.system.description().is_some() {
             // At worst the run is saved with its data after all.
@@ -136,10 +137,11 @@ impl Storage {
         remove(from);
         let dir = imported?;
         if let Some(project) = &self.project {
-            save::save_portable_plan(&dir, project, plan)?;
+            prepare::save_portable_plan(&dir, project, plan)?;
         }
         // The result and its page name their directory.
-        save::finish(&dir, checked, None).map(drop)
+        save::save_result(&dir, &mut checked, None)?;
+        write_page(&dir, &checked)
     }
 }
 

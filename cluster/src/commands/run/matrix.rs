@@ -61,6 +61,16 @@ impl PlannedRun {
     }
 }
 
+/// The mode in which a plan runs if `requested` is asked for.
+pub(super) fn mode_for(plan: &Plan, requested: ExecutionMode) -> ExecutionMode {
+    match requested {
+        // Power loss needs FUSE disks, which only isolated hosts have.
+        ExecutionMode::Processes if plan.needs_disks() => ExecutionMode::Isolated,
+        ExecutionMode::Simulation if !plan.system.has_simulator() => ExecutionMode::Deterministic,
+        mode => mode,
+    }
+}
+
 /// Plan name and seed: `churn-s42`.
 pub fn run_name(plan: &Plan, seed: u64) -> String {
     format!("{}-s{seed}", sanitize(&plan.name))

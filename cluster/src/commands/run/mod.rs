@@ -1,40 +1,41 @@
 //! `run`: starts clusters, injects faults, checks the histories and reports the results.
+//!
+//! [`stages`] is the way of one run, and [`series`] performs all the runs of a command.
 
 pub(super) mod deterministic;
-mod execute;
 pub(super) mod job_pool;
+mod keeper;
 pub(super) mod machine;
 mod matrix;
-mod merged_reports;
 mod overview;
-pub(super) mod pass_counts;
 mod paths;
 mod required_events;
 mod reseed;
 mod retry;
-pub(super) mod save;
+mod screening;
+mod series;
 mod series_progress;
 pub(super) mod shard;
-mod simulated;
-mod single;
+pub(super) mod stages;
 mod summary;
-pub(super) mod unattended;
 mod validate;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use paxosctl_engine::chat::sim::PlantedBug;
+use paxosctl_engine::plan::Plan;
 
 use super::reporting::Reports;
 use crate::cli::{ProgressKind, ShardArg};
 use crate::exit::{Exit, Failure};
+use crate::interrupt::Interrupt;
 use crate::state::{Clusters, RunLocation};
 use crate::supervisor::run_detached;
-use execute::execute;
-use matrix::{PlannedRun, RunMatrix, run_name};
+use matrix::{PlannedRun, RunMatrix};
+use stages::Run;
+pub(super) use stages::execute::record_history;
 
 /// Validated arguments of `run`, for one or more runs.
 #[derive(Debug)]
@@ -67,6 +68,28 @@ pub struct RunRequest {
 }
 
 impl RunRequest {
+    /// The run of a matrix entry, whose resolved plan is `plan`.
+    fn run_of<'a>(
+        &'a self,
+        planned: &'a PlannedRun,
+        plan: &'a Plan,
+        interrupt: &'a Interrupt,
+    ) -> Run<'a> {
+        Run {
+            plan,
+            seed: planned.seed,
+            mode: planned.mode,
+            location: &self.index,
+            interrupt,
+            original: planned.original.as_deref(),
+            trace: self.trace,
+            plant: self.plant,
+            coverage: self.coverage.clone(),
+            keeper: None,
+            dashboard: None,
+        }
+    }
+
     /// Whether this is one of several runs, and that of a kept plan under `--regression`.
     fn is_regression_run(&self, run: &PlannedRun) -> bool {
         self.is_regression && self.runs.is_series() && run.written.regression.is_some()
@@ -114,12 +137,7 @@ pub(super) fn series_dir(out: PathBuf, shard: Option<ShardArg>) -> PathBuf {
 /// with a summary.
 pub fn run(request: &RunRequest) -> Result<Exit, Failure> {
     if request.keep != Keep::Never {
-        return run_detached(|handoff| execute(request, Some(handoff)));
+        return run_detached(|handoff| series::run(request, Some(handoff)));
     }
-    execute(request, None)
-}
-
-/// Claims the right to keep a cluster. Only the first caller gets it.
-fn claim(may_keep: &AtomicBool) -> bool {
-    may_keep.swap(false, Ordering::SeqCst)
+    series::run(request, None)
 }

@@ -6,14 +6,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use paxosctl_engine::report::{HtmlCell, HtmlTables};
+use paxosctl_engine::report::{FailedRun, HtmlCell, HtmlTables, PassCounts, describe_passes};
 use paxosctl_engine::result::Verdict;
 use paxosctl_engine::wilson;
 use paxosctl_judge::OrderBy;
 use paxosctl_text::sanitize;
 use serde::Serialize;
 
-use super::pass_counts::{FailedRun, PassCounts, passed};
 use run_pages::RunPages;
 
 /// Maximum seeds without a report that are listed per group of similar failures.
@@ -33,10 +32,15 @@ pub struct RateChange {
 }
 
 impl RateChange {
-    pub(super) fn cells(&self) -> Vec<String> {
+    pub(super) fn sentence(&self) -> String {
+        let [how, plan, failure, now, before] = self.cells();
+        format!("{how}: {plan}, {failure}: {now}, before {before}")
+    }
+
+    fn cells(&self) -> [String; 5] {
         let [now, before] =
             [self.now, self.before].map(|(failed, runs)| format!("{failed} of {runs}"));
-        vec![
+        [
             self.how.to_owned(),
             self.plan.clone(),
             self.failure.clone(),
@@ -103,7 +107,7 @@ pub fn changes_text(changes: &[RateChange]) -> String {
     if changes.is_empty() {
         return format!("\n{NO_CHANGE} from the baseline series\n");
     }
-    let rows = changes.iter().map(RateChange::cells);
+    let rows = changes.iter().map(|change| change.cells().to_vec());
     format!(
         "\n{}",
         crate::output::columns(&["CHANGE", "PLAN", "FAILURE", "NOW", "BEFORE"], rows)
@@ -121,7 +125,7 @@ pub fn html_overview(
 ) -> String {
     let pages = RunPages::find(dirs, page);
     let mut tables = HtmlTables::default();
-    let mut title = passed(all);
+    let mut title = describe_passes(all);
     if !missing.is_empty() {
         title += "; the series is incomplete";
         let row = |reason| (Verdict::Inconclusive, vec![HtmlCell::text(reason)]);
@@ -184,7 +188,11 @@ fn plan_row(tally: &PassCounts) -> Row {
     let verdicts = tally.failed.iter().map(|run| run.verdict);
     let worst = verdicts.max_by_key(|verdict| *verdict != Verdict::Inconclusive);
     let rate = (tally.failure_rate()).unwrap_or_else(|| "no run was decided".to_owned());
-    let cells = [tally.name(), passed(std::slice::from_ref(tally)), rate];
+    let cells = [
+        tally.name(),
+        describe_passes(std::slice::from_ref(tally)),
+        rate,
+    ];
     (
         worst.unwrap_or(Verdict::Pass),
         cells.map(HtmlCell::text).to_vec(),

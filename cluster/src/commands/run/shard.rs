@@ -1,11 +1,13 @@
 //! Sharded series: the summary file of one shard, and the merged verdict over all shards.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::plan::Plan;
+use paxosctl_engine::report::Series;
 use paxosctl_engine::result::{Verdict, mode_name};
 use paxosctl_engine::run::image_options;
 use paxosctl_engine::under_test::ExecutionMode;
@@ -13,12 +15,14 @@ use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::super::check_run::read_saved;
 use super::super::event_format::count;
-use super::super::reporting::write;
-use super::pass_counts::{self, PassCounts};
+use super::super::report::read_below;
+use super::super::reporting::{with_stdout_report, write};
+use super::RunRequest;
+use super::overview::{self, RateChange};
 use super::required_events::RequiredEvents;
 use super::summary::worst_exit;
-use super::{RunRequest, merged_reports, overview};
 use crate::cli::{Report, ReportKind, Shard};
 use crate::exit::{Exit, Failure};
 use crate::output::{note, print, width};
@@ -40,7 +44,7 @@ struct ShardSummary {
     shard: Shard,
     /// Runs that were not started or were interrupted.
     not_made: usize,
-    runs: Vec<PassCounts>,
+    runs: Series,
     #[serde(default, skip_serializing_if = "RequiredEvents::is_empty")]
     required_events: RequiredEvents,
 }
@@ -95,10 +99,9 @@ impl ShardSummary {
     fn new(
         request: &RunRequest,
         shard: Shard,
-        runs: Vec<PassCounts>,
+        runs: Series,
         required_events: RequiredEvents,
     ) -> ShardSummary {
-        let made: usize = runs.iter().map(PassCounts::runs).sum();
         let firsts = request.runs.firsts.iter().map(|first| PlanFingerprint {
             plan: first.written.name.clone(),
             world: first.mode,
@@ -120,7 +123,7 @@ impl ShardSummary {
                 plant: request.plant.map(|plant| plant.to_string()),
             },
             shard,
-            not_made: request.runs.count() - made,
+            not_made: request.runs.count() - runs.runs(),
             runs,
             required_events,
         }
@@ -201,13 +204,8 @@ impl ShardSummary {
 
     fn read(path: &Path) -> Result<ShardSummary, Failure> {
         paxosctl_engine::input_files::record(path);
-        let text = fs::read_to_string(path).map_err(|error| Failure::file("read", path, error))?;
-        let summary: ShardSummary = serde_json::from_slice(text.as_bytes()).map_err(|error| {
-            let path = path.display();
-            Failure::Usage(format!(
-                "{path} is not a summary that `run --shard` saved: {error}"
-            ))
-        })?;
+        let parse = |text: &str| serde_json::from_slice(text.as_bytes());
+        let summary: ShardSummary = read_saved(path, "a summary that `run --shard` saved", parse)?;
         match summary.format {
             FORMAT_VERSION => Ok(summary),
             format => Err(Failure::Usage(format!(
@@ -224,7 +222,7 @@ impl ShardSummary {
 /// The file cannot be written.
 pub(super) fn save(
     request: &RunRequest,
-    runs: Vec<PassCounts>,
+    runs: Series,
     required_events: RequiredEvents,
 ) -> Result<(), Failure> {
     let (RunLocation::Below(dir), Some(shard)) = (&request.index, request.runs.shard) else {
@@ -263,33 +261,23 @@ pub(super) fn supersede(dir: &Path) {
 pub(in crate::commands) fn files(dirs: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
     let mut files = Vec::new();
     for dir in dirs {
-        let mut below = files_in(dir, 2).map_err(|error| Failure::file("read", dir, error))?;
+        let Ok(below) = read_below::<_, Infallible>(dir, 2, &|below| {
+            Ok(Some(below.join(SUMMARY_FILE)).filter(|file| file.is_file()))
+        });
         if below.is_empty() {
+            fs::read_dir(dir).map_err(|error| Failure::file("read", dir, error))?;
             return Err(Failure::Usage(format!(
                 "there is no {SUMMARY_FILE} in {}, or in its subdirectories: `run --shard K/N --out DIR` saves it",
                 dir.display()
             )));
         }
-        below.sort();
-        files.append(&mut below);
+        files.extend(below);
     }
     Ok(files)
 }
 
-/// The directory's own summary file, or else those up to `levels` below it.
-fn files_in(dir: &Path, levels: u32) -> io::Result<Vec<PathBuf>> {
-    let own = dir.join(SUMMARY_FILE);
-    if own.is_file() {
-        return Ok(vec![own]);
-    }
-    let entries = fs::read_dir(dir)?.flatten().take_while(|_| levels > 0);
-    Ok(entries
-        .flat_map(|entry| files_in(&entry.path(), levels - 1).unwrap_or_default())
-        .collect())
-}
-
 /// The merged results of all shards.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct MergedShards {
     /// Missing shards, such as `3/16`.
     missing: Vec<String>,
@@ -297,7 +285,7 @@ struct MergedShards {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     mismatches: Vec<String>,
     not_made: usize,
-    runs: Vec<PassCounts>,
+    runs: Series,
     #[serde(default, skip_serializing_if = "RequiredEvents::is_empty")]
     required_events: RequiredEvents,
 }
@@ -365,27 +353,22 @@ fn read_all(dirs: &[PathBuf]) -> Result<MergedShards, Failure> {
         }
         parts.insert(summary.shard.number, (path, summary));
     }
-    let mismatches = mismatches(all.values());
-    let mut missing = Vec::new();
-    let mut not_made = 0;
-    let mut tallies = Vec::new();
-    let mut required_events = RequiredEvents::default();
+    let mut merged = MergedShards {
+        mismatches: mismatches(all.values()),
+        ..MergedShards::default()
+    };
     for ((_, of), parts) in all {
         let absent = (1..=of).filter(|number| !parts.contains_key(number));
-        missing.extend(absent.map(|number| format!("{number}/{of}")));
+        merged
+            .missing
+            .extend(absent.map(|number| format!("{number}/{of}")));
         for (_, summary) in parts.into_values() {
-            not_made += summary.not_made;
-            required_events.merge(summary.required_events);
-            PassCounts::merge(&mut tallies, summary.runs);
+            merged.not_made += summary.not_made;
+            merged.required_events.merge(summary.required_events);
+            merged.runs.merge(summary.runs);
         }
     }
-    Ok(MergedShards {
-        missing,
-        mismatches,
-        not_made,
-        runs: tallies,
-        required_events,
-    })
+    Ok(merged)
 }
 
 /// Gives one verdict over the shards of one or more series. A missing shard counts as inconclusive. Changes from the
@@ -400,17 +383,19 @@ pub fn merge(
 ) -> Result<Exit, Failure> {
     let merged = read_all(dirs)?;
     let before = against.map(|dir| read_all(&[dir])).transpose()?;
-    let changes = before.map(|before| overview::changes(&merged.runs, &before.runs));
+    let changes = before.map(|before| overview::changes(&merged.runs.plans, &before.runs.plans));
     let omissions = merged.omissions();
     let render = |report: &Report| {
         let (runs, changes) = (&merged.runs, changes.as_deref());
-        let series = || merged_reports::report(runs, &omissions, changes.unwrap_or_default());
         match report.kind {
-            ReportKind::Junit => series().junit(),
-            ReportKind::Markdown => series().markdown(),
+            ReportKind::Junit => runs.junit(&omissions),
+            ReportKind::Markdown => {
+                let notes = changes.into_iter().flatten().map(RateChange::sentence);
+                runs.markdown(&omissions, notes.collect())
+            }
             ReportKind::Html => {
                 let page = report.path.as_deref().unwrap_or(Path::new("series.html"));
-                overview::html_overview(runs, &omissions, changes, dirs, page)
+                overview::html_overview(&runs.plans, &omissions, changes, dirs, page)
             }
             ReportKind::Json => {
                 let mut object = json!(merged);
@@ -421,27 +406,21 @@ pub fn merge(
             }
             ReportKind::Table => {
                 let columns = usize::from(width());
-                let mut text = merged_reports::damage_text(runs, columns);
-                text += &pass_counts::format_rates(runs, columns);
+                let mut text = runs.damage_text(columns);
+                text += &runs.rates_text(columns);
                 text.extend(omissions.iter().map(|omission| format!("\n{omission}\n")));
                 text.extend(changes.map(overview::changes_text));
                 text.trim_start().to_owned()
             }
         }
     };
-    let table = Report {
-        kind: ReportKind::Table,
-        path: None,
-    };
-    // Stdout always gets a report, as in `run`.
-    let is_silent = requested.iter().all(|report| report.path.is_some());
-    for report in requested.iter().chain(is_silent.then_some(&table)) {
+    for report in &with_stdout_report(requested.to_vec()) {
         match &report.path {
             Some(path) => write(path, &render(report))?,
             None => print(&render(report))?,
         }
     }
-    let failed = merged.runs.iter().flat_map(|tally| &tally.failed);
+    let failed = merged.runs.plans.iter().flat_map(|tally| &tally.failed);
     let verdicts = failed.map(|run| run.verdict);
     let incomplete = (!omissions.is_empty()).then_some(Verdict::Inconclusive);
     worst_exit(verdicts.clone().chain(incomplete), || {

@@ -1,15 +1,11 @@
 //! Summary table and overall exit status of a series.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
-use paxosctl_engine::report::{self, FailureGroups, fit, wrap_text};
-use paxosctl_engine::result::{
-    Damage, FailureSignature, Outcome, Reason, RunResult, Verdict, mode_name,
-};
+use paxosctl_engine::report::{self, FailedRun, fit, wrap_text};
+use paxosctl_engine::result::{RunResult, Verdict, mode_name};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;
-use serde::{Deserialize, Serialize};
 use unicode_width::UnicodeWidthStr;
 
 use super::super::event_format::count;
@@ -24,62 +20,17 @@ const MIN_PLAN_WIDTH: usize = 12;
 /// Minimum width of the column with the failure reason.
 const MIN_REASON_WIDTH: usize = 10;
 
-/// Short description of a run's failure.
-#[derive(Debug)]
-pub struct FailureNote {
-    /// The checks that did not pass, or a short reason that there is no verdict.
-    pub reason: String,
-    /// Seed of an earlier run of the plan with the same failure.
-    pub earlier: Option<u64>,
-    /// The damage of each violated check, the gravest first, whether or not the plan expects it.
-    pub damage: Vec<CheckDamage>,
-    /// The keys of its failures, which the result loses with its details.
-    pub signatures: BTreeSet<String>,
-}
-
-/// The damage that one check found.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CheckDamage {
-    pub check: String,
-    #[serde(flatten)]
-    pub damage: Damage,
-}
-
-impl CheckDamage {
-    /// `lost: 40 of 79 acknowledged writes are missing from the final read, under f1 (wipe s1)`
-    pub fn headline(&self) -> String {
-        format!("{}: {}", sanitize(&self.check), self.damage.headline())
-    }
-}
-
-impl FailureNote {
-    pub fn new(result: &RunResult, groups: &mut FailureGroups) -> FailureNote {
-        let damages = result
-            .damages()
-            .into_iter()
-            .map(|(check, damage)| CheckDamage {
-                check: check.property.clone(),
-                damage: damage.clone(),
-            });
-        FailureNote {
-            damage: damages.collect(),
-            signatures: FailureSignature::all(result)
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
-            reason: reason(result),
-            earlier: groups.earlier_seed(result),
-        }
-    }
-}
-
-/// Formats one line per run, at most `columns` wide. `notes` has one entry per result.
-pub(super) fn table(results: &[RunResult], notes: &[FailureNote], columns: usize) -> String {
-    let is_listed = |(result, note): &(&RunResult, &FailureNote)| {
-        results.len() <= MAX_LISTED_RUNS || !result.passed() && note.earlier.is_none()
+/// Formats one line per run, at most `columns` wide. `failures` has one entry per result.
+pub(super) fn table(
+    results: &[RunResult],
+    failures: &[Option<FailedRun>],
+    columns: usize,
+) -> String {
+    let is_listed = |(result, failure): &(&RunResult, &Option<FailedRun>)| {
+        let is_first = failure.as_ref().is_some_and(|run| run.earlier.is_none());
+        results.len() <= MAX_LISTED_RUNS || !result.passed() && is_first
     };
-    let all = results.iter().zip(notes);
-    let mut listed: Vec<(&RunResult, &FailureNote)> = all.filter(is_listed).collect();
+    let mut listed = Vec::from_iter(results.iter().zip(failures).filter(is_listed));
     let more = listed.len().saturating_sub(MAX_LISTED_RUNS);
     listed.truncate(MAX_LISTED_RUNS);
     if listed.is_empty() {
@@ -113,10 +64,12 @@ pub(super) fn table(results: &[RunResult], notes: &[FailureNote], columns: usize
     }
     if has_reasons {
         let available = columns.saturating_sub(table_width(&header, &rows));
-        for (row, (_, note)) in rows.iter_mut().zip(&listed) {
-            let reason = match note.earlier {
-                Some(seed) => format!("as seed {seed}"),
-                None => note.reason.clone(),
+        for (row, (_, failure)) in rows.iter_mut().zip(&listed) {
+            let reason = match failure {
+                Some(run) => run
+                    .earlier
+                    .map_or(run.why.clone(), |seed| format!("as seed {seed}")),
+                None => "-".to_owned(),
             };
             row.push(fit(&reason, available.max(MIN_REASON_WIDTH)));
         }
@@ -130,15 +83,26 @@ pub(super) fn table(results: &[RunResult], notes: &[FailureNote], columns: usize
 }
 
 /// Lists the gravest damage of each violated run. A large series lists only the first run of each kind of failure.
-pub(super) fn damage(results: &[RunResult], notes: &[FailureNote], columns: usize) -> String {
-    let all = results.iter().zip(notes);
-    let distinct =
-        all.filter(|(_, note)| results.len() <= MAX_LISTED_RUNS || note.earlier.is_none());
-    let lines = distinct.filter_map(|(result, note)| {
-        let headline = note.damage.first()?.headline();
-        let line = format!("{}, seed {}: {headline}", result.plan, result.seed);
-        Some(wrap_text(&line, 2, columns))
-    });
+pub(super) fn damage(
+    results: &[RunResult],
+    failures: &[Option<FailedRun>],
+    columns: usize,
+) -> String {
+    let lines = results
+        .iter()
+        .zip(failures)
+        .filter_map(|(result, failure)| {
+            let is_listed =
+                |run: &&FailedRun| results.len() <= MAX_LISTED_RUNS || run.earlier.is_none();
+            let headline = failure
+                .as_ref()
+                .filter(is_listed)?
+                .damage
+                .first()?
+                .headline();
+            let line = format!("{}, seed {}: {headline}", result.plan, result.seed);
+            Some(wrap_text(&line, 2, columns))
+        });
     match lines.take(MAX_LISTED_RUNS).collect::<String>() {
         lines if lines.is_empty() => lines,
         lines => format!("\nDamage\n{lines}"),
@@ -204,33 +168,6 @@ pub(super) fn simulation_speed(results: &[RunResult], took_us: u64) -> String {
     )
 }
 
-fn reason(result: &RunResult) -> String {
-    let named = |outcome| {
-        let checks = result.checks.iter();
-        let checks = checks.filter(|check| check.outcome == outcome);
-        let names: Vec<&str> = checks.map(|check| check.property.as_str()).collect();
-        names.join(", ")
-    };
-    let checks = match result.effective_verdict() {
-        // An interrupted run has no reason to show.
-        Verdict::Pass | Verdict::Interrupted => return "-".to_owned(),
-        Verdict::Violated => named(Outcome::Violated),
-        Verdict::Inconclusive => named(Outcome::Inconclusive),
-        Verdict::CouldNotRun => String::new(),
-    };
-    if checks.is_empty() {
-        first_reason(result)
-    } else {
-        checks
-    }
-}
-
-fn first_reason(result: &RunResult) -> String {
-    let line = result.reasons.first().map(Reason::first_line);
-    line.filter(|line| !line.is_empty())
-        .unwrap_or_else(|| "-".to_owned())
-}
-
 /// Exit status of a series. Precedence: interrupted, violated, could not run, inconclusive. Runs that were not started
 /// count only if a signal prevented them.
 pub(super) fn series_exit(
@@ -293,9 +230,9 @@ mod tests {
     }
 
     fn table(results: &[RunResult], columns: usize) -> String {
-        let mut groups = FailureGroups::default();
-        let notes = results.iter().map(|run| FailureNote::new(run, &mut groups));
-        super::table(results, &notes.collect::<Vec<FailureNote>>(), columns)
+        let mut groups = report::FailureGroups::default();
+        let failures = results.iter().map(|run| FailedRun::new(run, &mut groups));
+        super::table(results, &Vec::from_iter(failures), columns)
     }
 
     #[test]

@@ -209,16 +209,7 @@ fn first_runs(args: &RunArgs, regression: Option<u32>) -> Result<Vec<PlannedRun>
                 } else {
                     modes
                 } {
-                    let mode = match mode {
-                        // Power loss needs FUSE disks, which only isolated hosts have.
-                        ExecutionMode::Processes if plan_as_written.needs_disks() => {
-                            ExecutionMode::Isolated
-                        }
-                        ExecutionMode::Simulation if !plan_as_written.system.has_simulator() => {
-                            ExecutionMode::Deterministic
-                        }
-                        mode => mode,
-                    };
+                    let mode = matrix::mode_for(&plan_as_written, mode);
                     if mode == ExecutionMode::Simulation && !args.dry_run {
                         // Growing buffers reserve more address space than they use.
                         let limit = getrlimit(Resource::RLIMIT_AS)

@@ -10,7 +10,7 @@ use paxosctl_engine::shrink::flaky::Trace;
 
 use crate::backend::external::{file_operations, remove_data};
 use crate::commands::check_run;
-use crate::commands::run::save;
+use crate::commands::run::stages::{prepare, report, save};
 use crate::commands::subprocess_run::SubprocessRun;
 use crate::exit::Failure;
 use crate::state::{RunDir, code, tree};
@@ -95,7 +95,7 @@ impl FinishedRun {
         let path = original.path().join(Explanation::RUN_DIR);
         let dir = RunDir::import(self.dir.path(), &path, &self.plan)?;
         if let Some(project) = project {
-            save::save_portable_plan(&dir, project, &self.plan)?;
+            prepare::save_portable_plan(&dir, project, &self.plan)?;
             if self.result.violations().any(|it| it.plan_line.is_some()) {
                 self.result = RunResult {
                     explanation: self.result.explanation,
@@ -105,7 +105,10 @@ impl FinishedRun {
         }
         self.result
             .set_command(format!("paxosctl run{flags} {}", shell_path(dir.plan())));
-        Ok(save::finish(&dir, check_run::with_history(&dir, self.result)?, None)?.result)
+        let mut checked = check_run::with_history(&dir, self.result)?;
+        save::save_result(&dir, &mut checked, None)?;
+        report::write_page(&dir, &checked)?;
+        Ok(checked.result)
     }
 }
 
@@ -119,6 +122,6 @@ fn renumber(dir: &RunDir) -> Result<RunResult, Failure> {
     for (traffic, written) in plan.traffic.iter_mut().zip(portable) {
         traffic.line = written.line;
     }
-    save::save_resolved_plan(dir, &plan)?;
+    prepare::save_resolved_plan(dir, &plan)?;
     Ok(check_run::saved_run(dir, &plan)?.result)
 }

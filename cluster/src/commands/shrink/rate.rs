@@ -12,9 +12,8 @@ use paxosctl_engine::under_test::ExecutionMode;
 
 use super::processes::MinimizeOptions;
 use super::runner::SubprocessRunner;
-use super::saved_result;
 use crate::backend::external::{find_program, search_path};
-use crate::commands::check_run;
+use crate::commands::check_run::{self, saved_result};
 use crate::exit::Failure;
 use crate::state::RunDir;
 

@@ -12,9 +12,10 @@ use paxosctl_engine::run::RunOutcome;
 use paxosctl_engine::under_test::Backend;
 use paxosctl_sim::{Options, Summary, Supervisor, guest};
 
-use super::{Job, Message, export, save};
+use super::{Job, Message, export};
 use crate::backend::external::{self, ExternalBackend, InitialData};
 use crate::backend::maelstrom::MaelstromBackend;
+use crate::commands::run::record_history;
 use crate::exit::Failure;
 use crate::interrupt::Interrupt;
 use crate::private_fs;
@@ -150,7 +151,7 @@ fn record() -> Result<Option<String>, Failure> {
     if let Some(time) = stop_at {
         guest::stop_after(time.saturating_sub(backend.now()));
     }
-    let (outcome, truncated) = save::record_history(&dir, |sink, is_full| {
+    let (outcome, truncated) = record_history(&dir, |sink, is_full| {
         fail_fast::run(
             &plan,
             seed,

@@ -20,24 +20,20 @@ use std::{fs, thread};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use paxosctl_engine::plan::{Plan, Resource};
-use paxosctl_engine::result::{CodeCoverage, Reason, Verdict};
-use paxosctl_engine::run as run_loop;
 use paxosctl_engine::system::UidMode;
-use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_sim::Summary;
 use paxosctl_sim::code::CoverageOptions;
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
 
-use super::save;
+use super::stages::Run;
+use super::stages::execute::{Executed, show_lints};
 use crate::backend::external;
-use crate::commands::check_run::{self, CheckedRun};
 use crate::exit::Failure;
 use crate::interrupt::Interrupt;
-use crate::process::trial::is_trial;
 use crate::progress::{RunProgress, Update};
 use crate::redact;
-use crate::state::{Execution, RunDir, RunLocation, code, tree};
+use crate::state::{Execution, RunDir, code, tree};
 pub use inside::serve_simulation;
 use surroundings::Surroundings;
 
@@ -47,7 +43,7 @@ const INTERRUPT_POLL: Duration = Duration::from_millis(50);
 
 /// The first line of the supervisor's input.
 #[derive(Serialize, Deserialize)]
-struct Job {
+pub(super) struct Job {
     plan: Plan,
     seed: u64,
     epoch: u64,
@@ -75,7 +71,7 @@ pub enum CoverageUse {
     None,
     /// The run's report and directory.
     Report,
-    /// [`CheckedRun::code`].
+    /// [`CheckedRun::code`](crate::commands::check_run::CheckedRun::code).
     Search(CoverageOptions),
 }
 
@@ -86,18 +82,6 @@ impl CoverageUse {
             .description()
             .is_some_and(|it| it.maelstrom.is_none())
     }
-}
-
-pub(in crate::commands) struct DeterministicRun<'a> {
-    /// The plan with its random choices resolved.
-    pub plan: &'a Plan,
-    pub seed: u64,
-    /// The saved run that this one repeats.
-    pub original: Option<&'a Execution>,
-    /// Whether to save a line for each intercepted system call.
-    pub traces: bool,
-    pub coverage: CoverageUse,
-    pub interrupt: &'a Interrupt,
 }
 
 /// The reason that a plan cannot run under the supervisor, if that is known beforehand.
@@ -123,149 +107,122 @@ fn start_failure(error: io::Error) -> Failure {
     Failure::Cluster(format!("cannot start the supervisor: {error}"))
 }
 
-fn report_coverage(checked: &mut CheckedRun, dir: &RunDir) -> Result<(), Failure> {
-    let mut coverage = CodeCoverage::default();
-    coverage.add_run(&std::mem::take(&mut checked.code), &checked.result);
-    if let Some(simulation) = &mut checked.result.simulation {
-        simulation.code_coverage = coverage.summary();
+pub(super) fn execute(
+    run: &Run,
+    job: &Job,
+    dir: &RunDir,
+    display: &mut RunProgress,
+) -> Result<Executed, Failure> {
+    let plan = run.plan;
+    let system = sanitize(plan.system.name());
+    display.message(&format!("{}: simulating {system}", run.heading()));
+    show_lints(plan, display);
+    if run
+        .original
+        .is_some_and(|original| original.was_interrupted)
+    {
+        display
+            .message("warning: the saved run was interrupted, so this run is not compared with it");
     }
-    code::save(&coverage, dir.path())
+    let (mut recorded, mut summary) = (Err("the simulation ended unexpectedly".to_owned()), None);
+    if let Some(directory) = run.original.and(job.surroundings.directory.as_ref()) {
+        display.message(&sanitize(&format!(
+            "replaying with the project in {}",
+            directory.display()
+        )));
+    }
+    let supervised = supervise(job, dir, run.interrupt, |message| match message {
+        Message::Note(text) => display.message(&text),
+        Message::Progress(update) => display.show_update(update),
+        Message::Recorded(result) => recorded = result,
+        Message::Summary(result) => summary = Some(*result),
+    });
+    supervised.map_err(start_failure)?;
+    let killed = || Summary {
+        failure: Some("the supervisor was killed".into()),
+        ..Summary::default()
+    };
+    let mut execution = Execution::new(dir, run.seed, job.epoch, summary.unwrap_or_else(killed));
+    let trace = dir.locate("calls.txt");
+    secrets::remove(&mut execution, &trace)
+        .map_err(|error| Failure::file("write", &trace, error))?;
+    let reached = std::mem::take(&mut execution.summary.coverage);
+    execution.was_interrupted = run.interrupt.is_set();
+    if let Some(failure) = &execution.summary.failure {
+        recorded = Err(format!(
+            "the simulation failed: {failure}; without --sim, the plan may still run"
+        ));
+        // Nothing vouches for this history, so `check` must not find it.
+        let _ = fs::remove_file(dir.history());
+    }
+    let needs_hosts = execution.summary.failure.is_some() || plan.system.maelstrom().is_none();
+    // Inside its namespaces, the simulation cannot tell what this machine lacks.
+    let problem = (recorded.is_err() && needs_hosts)
+        .then(|| super::machine::problem(plan.needs_disks(), false))
+        .flatten();
+    if let Some(problem) = &problem {
+        recorded = Err(problem.to_string());
+    }
+    let is_refused =
+        problem.is_some() || (execution.summary.failure.is_some() && execution.summary.calls == 0);
+    let is_comparable = !is_refused && !execution.was_interrupted;
+    execution.replay = run
+        .original
+        .filter(|original| is_comparable && !original.was_interrupted)
+        .map(|original| {
+            job.surroundings.explain(
+                execution.compare(original),
+                plan,
+                [&original.summary, &execution.summary],
+            )
+        });
+    execution.inputs = Some(job.surroundings.inputs(plan, &execution.summary));
+    execution.save(dir)?;
+    // The plan's recorded path may lead to another checkout.
+    let replay_command = run.original.map(|original| match &original.dir {
+        Some(original_dir) if is_refused => Execution::replay_command(original_dir),
+        _ => Execution::replay_command(dir),
+    });
+    let failure = recorded
+        .as_ref()
+        .err()
+        .map(|reason| failure_in(dir, reason));
+    Ok(Executed {
+        failure,
+        truncated: recorded.unwrap_or_default(),
+        // A replay makes the data again.
+        has_disposable_data: true,
+        execution: Some(execution),
+        replay_command,
+        code: reached.into_iter().map(code::program_run).collect(),
+        ..Executed::default()
+    })
 }
 
-impl DeterministicRun<'_> {
-    /// # Errors
-    /// The run could not be saved.
-    pub fn execute(
-        &self,
-        place: &RunLocation,
-        display: &mut RunProgress,
-    ) -> Result<CheckedRun, Failure> {
-        let (plan, seed) = (self.plan, self.seed);
-        let job = self.job(None)?;
-        let dir = save::create_run_dir(place, plan, seed)?;
-        display.message(&format!(
-            "plan `{}`, seed {seed}: simulating {}",
-            sanitize(&plan.name),
-            sanitize(plan.system.name())
-        ));
-        for lint in paxosctl_engine::plan::lints(plan) {
-            display.message(&format!("warning: {}; {}", lint.message, lint.help));
-        }
-        if self
-            .original
-            .is_some_and(|original| original.was_interrupted)
-        {
-            display.message(
-                "warning: the saved run was interrupted, so this run is not compared with it",
-            );
-        }
-        let (mut recorded, mut summary) =
-            (Err("the simulation ended unexpectedly".to_owned()), None);
-        if let Some(project) = self.original.and_then(|it| it.project.as_ref()) {
-            save::save_project(&dir, project)?;
-        }
-        if let Some(directory) = self.original.and(job.surroundings.directory.as_ref()) {
-            display.message(&sanitize(&format!(
-                "replaying with the project in {}",
-                directory.display()
-            )));
-        }
-        let supervised = self.supervise(&job, &dir, |message| match message {
-            Message::Note(text) => display.message(&text),
-            Message::Progress(update) => display.show_update(update),
-            Message::Recorded(result) => recorded = result,
-            Message::Summary(result) => summary = Some(*result),
-        });
-        supervised.map_err(start_failure)?;
-        let killed = || Summary {
-            failure: Some("the supervisor was killed".into()),
-            ..Summary::default()
-        };
-        let mut execution = Execution::new(&dir, seed, job.epoch, summary.unwrap_or_else(killed));
-        if plan.system.description().is_some() {
-            let trace = dir.locate("calls.txt");
-            secrets::remove(&mut execution, &trace)
-                .map_err(|error| Failure::file("write", &trace, error))?;
-        }
-        let reached = std::mem::take(&mut execution.summary.coverage);
-        execution.was_interrupted = self.interrupt.is_set();
-        if let Some(failure) = &execution.summary.failure {
-            recorded = Err(format!(
-                "the simulation failed: {failure}; without --sim, the plan may still run"
-            ));
-            // Nothing vouches for this history, so `check` must not find it.
-            let _ = fs::remove_file(dir.history());
-        }
-        let needs_hosts = execution.summary.failure.is_some() || plan.system.maelstrom().is_none();
-        // Inside its namespaces, the simulation cannot tell what this machine lacks.
-        let problem = (recorded.is_err() && needs_hosts)
-            .then(|| super::machine::problem(plan.needs_disks(), false))
-            .flatten();
-        if let Some(problem) = &problem {
-            recorded = Err(problem.to_string());
-        }
-        let is_refused = problem.is_some()
-            || (execution.summary.failure.is_some() && execution.summary.calls == 0);
-        let is_comparable = !is_refused && !execution.was_interrupted;
-        execution.replay = self
-            .original
-            .filter(|original| is_comparable && !original.was_interrupted)
-            .map(|original| {
-                job.surroundings.explain(
-                    execution.compare(original),
-                    plan,
-                    [&original.summary, &execution.summary],
-                )
-            });
-        execution.inputs = Some(job.surroundings.inputs(plan, &execution.summary));
-        execution.save(&dir)?;
-        let mut checked = match &recorded {
-            Ok(_) => check_run::saved_run(&dir, plan)?,
-            Err(reason) => self.could_not_run(
-                reason.replace(inside::RUN_DIR, &dir.path().to_string_lossy()),
-                execution,
-            ),
-        };
-        checked.code = reached.into_iter().map(code::program_run).collect();
-        match self.coverage {
-            CoverageUse::Report if is_trial() => code::save_calls(&checked.code, dir.path()),
-            CoverageUse::Report => report_coverage(&mut checked, &dir)?,
-            CoverageUse::None | CoverageUse::Search(_) => {}
-        }
-        if let Some(original) = self.original {
-            let repeated = if is_refused {
-                original.dir.as_ref()
-            } else {
-                None
-            };
-            // The plan's recorded path may lead to another checkout.
-            checked.result.command = Execution::replay_command(repeated.unwrap_or(&dir));
-        }
-        if checked.result.passed() && plan.system.description().is_some() {
-            // A replay makes the data again.
-            let _ = external::remove_data(plan, &dir.nodes());
-        }
-        save::finish(&dir, checked, recorded.unwrap_or_default())
-    }
+/// A failure inside the simulation, with the paths that its files have outside.
+fn failure_in(dir: &RunDir, reason: &str) -> Failure {
+    Failure::Cluster(reason.replace(inside::RUN_DIR, &dir.path().to_string_lossy()))
+}
 
-    fn job(&self, stop_at: Option<Duration>) -> Result<Job, Failure> {
-        let surroundings = Surroundings::new(self.plan, self.original);
-        if let Some(mut description) = self.plan.system.description().cloned() {
+impl Job {
+    pub fn new(run: &Run, stop_at: Option<Duration>) -> Result<Job, Failure> {
+        let surroundings = Surroundings::new(run.plan, run.original);
+        if let Some(mut description) = run.plan.system.description().cloned() {
             // A replay may take its secrets from the files of another checkout.
             description.here = surroundings.real(&description.here);
             redact::register(&description);
         }
-        if self.original.is_some() {
+        if run.original.is_some() {
             // A simulation has no network, and unpacking an image would change its execution.
-            external::fetch_images(self.plan, |here| surroundings.real(here))?;
+            external::fetch_images(run.plan, |here| surroundings.real(here))?;
         }
         Ok(Job {
-            plan: self.plan.clone(),
-            seed: self.seed,
-            epoch: (self.original)
-                .map_or_else(|| epoch::for_plan(self.plan), |original| original.epoch),
-            traces: self.traces,
-            coverage: match &self.coverage {
+            plan: run.plan.clone(),
+            seed: run.seed,
+            epoch: (run.original)
+                .map_or_else(|| epoch::for_plan(run.plan), |original| original.epoch),
+            traces: run.trace,
+            coverage: match &run.coverage {
                 CoverageUse::None => None,
                 CoverageUse::Report => Some(CoverageOptions::default()),
                 CoverageUse::Search(options) => Some(options.clone()),
@@ -274,97 +231,68 @@ impl DeterministicRun<'_> {
             stop_at,
         })
     }
+}
 
-    fn could_not_run(&self, reason: String, execution: Execution) -> CheckedRun {
-        let mut result =
-            run_loop::could_not_run(self.plan, self.seed, ExecutionMode::Deterministic, reason);
-        if let Some(replay) = execution
-            .replay
-            .as_ref()
-            .filter(|it| it.diverged_after_us.is_some())
-        {
-            result
-                .reasons
-                .push(Reason::Aborted(sanitize(&replay.to_string())));
-        }
-        if let Some(calls) = result
-            .simulation
-            .insert(execution.into_result())
-            .unmodelled_calls()
-        {
-            result.reasons.insert(
-                0,
-                Reason::Aborted(format!("{calls}; repeat the run without --sim")),
-            );
-            result.set_verdict(Verdict::Inconclusive);
-        }
-        if self.interrupt.is_set() {
-            result.set_verdict(Verdict::Interrupted);
-        }
-        result.into()
+/// Returns the supervisor if it holds stopped processes.
+fn supervise(
+    job: &Job,
+    dir: &RunDir,
+    interrupt: &Interrupt,
+    mut receive: impl FnMut(Message),
+) -> io::Result<Option<Child>> {
+    let mut command = Command::new("/proc/self/exe");
+    command
+        .arg0("paxosctl")
+        .arg(inside::SUPERVISOR)
+        .arg(dir.work_dir())
+        .envs(&job.surroundings.inputs.releases)
+        .env("PATH", &job.surroundings.inputs.path);
+    if job.stop_at.is_some() {
+        // Our caller may wait for the end of our output.
+        command.stderr(Stdio::null());
     }
-
-    /// Returns the supervisor if it holds stopped processes.
-    fn supervise(
-        &self,
-        job: &Job,
-        dir: &RunDir,
-        mut receive: impl FnMut(Message),
-    ) -> io::Result<Option<Child>> {
-        let mut command = Command::new("/proc/self/exe");
-        command
-            .arg0("paxosctl")
-            .arg(inside::SUPERVISOR)
-            .arg(dir.work_dir())
-            .envs(&job.surroundings.inputs.releases)
-            .env("PATH", &job.surroundings.inputs.path);
-        if job.stop_at.is_some() {
-            // Our caller may wait for the end of our output.
-            command.stderr(Stdio::null());
+    // Ctrl-C reaches the simulation only through us.
+    let mut child = command
+        .process_group(0)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()?;
+    let (mut input, output) = (child.stdin.take(), child.stdout.take().expect("a pipe"));
+    let line = serde_json::to_string(job).expect("a plan is JSON");
+    let _ = input.as_mut().map(|input| writeln!(input, "{line}"));
+    let (sender, messages) = mpsc::channel();
+    let lines = BufReader::new(output).lines().map_while(Result::ok);
+    thread::Builder::new().spawn(move || {
+        lines
+            .filter_map(|line| serde_json::from_slice(line.as_bytes()).ok())
+            .try_for_each(|message| sender.send(message).ok())
+    })?;
+    let mut stopped_at = None;
+    loop {
+        let message = messages.recv_timeout(INTERRUPT_POLL);
+        if let Ok(Message::Summary(_)) = message {
+            // The files are exported. The history is masked, except for the values of operations, which stay.
+            for saved in [dir.history(), dir.history_sum()] {
+                let exported = dir.work_dir().join(saved.file_name().unwrap_or_default());
+                if !saved.exists() && exported.exists() {
+                    tree::rename(&exported, &saved)?;
+                }
+            }
         }
-        // Ctrl-C reaches the simulation only through us.
-        let mut child = command
-            .process_group(0)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()?;
-        let (mut input, output) = (child.stdin.take(), child.stdout.take().expect("a pipe"));
-        let line = serde_json::to_string(job).expect("a plan is JSON");
-        let _ = input.as_mut().map(|input| writeln!(input, "{line}"));
-        let (sender, messages) = mpsc::channel();
-        let lines = BufReader::new(output).lines().map_while(Result::ok);
-        thread::Builder::new().spawn(move || {
-            lines
-                .filter_map(|line| serde_json::from_slice(line.as_bytes()).ok())
-                .try_for_each(|message| sender.send(message).ok())
-        })?;
-        let mut stopped_at = None;
-        loop {
-            let message = messages.recv_timeout(INTERRUPT_POLL);
-            if let Ok(Message::Summary(_)) = message {
-                // The files are exported. The history is masked, except for the values of operations, which stay.
-                for saved in [dir.history(), dir.history_sum()] {
-                    let exported = dir.work_dir().join(saved.file_name().unwrap_or_default());
-                    if !saved.exists() && exported.exists() {
-                        tree::rename(&exported, &saved)?;
-                    }
-                }
+        match message {
+            Ok(Message::Summary(summary)) if summary.stopped.is_some() && input.is_some() => {
+                receive(Message::Summary(summary));
+                child.stdin = input;
+                return Ok(Some(child));
             }
-            match message {
-                Ok(Message::Summary(summary)) if summary.stopped.is_some() && input.is_some() => {
-                    receive(Message::Summary(summary));
-                    child.stdin = input;
-                    return Ok(Some(child));
-                }
-                Ok(message) => receive(message),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return child.wait().map(|_| None),
-            }
-            if self.interrupt.is_set() {
-                drop(input.take());
-                if stopped_at.get_or_insert_with(Instant::now).elapsed() > STOP_TIMEOUT {
-                    let _ = kill(Pid::from_raw(child.id() as i32), Signal::SIGKILL);
-                }
+            Ok(message) => receive(message),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return child.wait().map(|_| None),
+        }
+        if interrupt.is_set() {
+            drop(input.take());
+            if stopped_at.get_or_insert_with(Instant::now).elapsed() > STOP_TIMEOUT {
+                let _ = kill(Pid::from_raw(child.id() as i32), Signal::SIGKILL);
             }
         }
     }

@@ -15,7 +15,8 @@ use paxosctl_sim::StoppedProcess;
 use paxosctl_text::{sanitize, time};
 
 use super::super::RunRequest;
-use super::{DeterministicRun, Message, inside, save, start_failure};
+use super::super::stages::prepare;
+use super::{Job, Message, failure_in, start_failure, supervise};
 use crate::exit::{Exit, Failure};
 use crate::interrupt::Interrupt;
 use crate::output::{note, print};
@@ -33,23 +34,12 @@ pub(in crate::commands) fn run(request: &RunRequest, at: Duration) -> Result<Exi
         expand_random(&planned.written, planned.seed),
         Interrupt::install()?,
     );
-    let run = DeterministicRun {
-        plan: &plan,
-        seed: planned.seed,
-        original: planned.original.as_deref(),
-        traces: request.trace,
-        coverage: super::CoverageUse::None,
-        interrupt: &interrupt,
-    };
-    let (job, at) = (run.job(Some(at))?, time(micros(at)));
-    let dir = save::create_run_dir(&request.index, &plan, run.seed)?;
-    note(&format!(
-        "plan `{}`, seed {}: simulating until {at}",
-        sanitize(&plan.name),
-        run.seed
-    ));
+    let run = request.run_of(planned, &plan, &interrupt);
+    let (job, at) = (Job::new(&run, Some(at))?, time(micros(at)));
+    let dir = prepare::create_run_dir(run.location, &plan, run.seed)?;
+    note(&format!("{}: simulating until {at}", run.heading()));
     let (mut summary, mut failure) = (None, None);
-    let supervisor = run.supervise(&job, &dir, |message| match message {
+    let supervisor = supervise(&job, &dir, &interrupt, |message| match message {
         Message::Note(text) => note(&text),
         Message::Progress(_) => {}
         Message::Recorded(result) => failure = result.err(),
@@ -63,9 +53,7 @@ pub(in crate::commands) fn run(request: &RunRequest, at: Duration) -> Result<Exi
         summary.ok_or_else(|| Failure::Cluster("the supervisor was killed".into()))?;
     let Some((supervisor, stopped)) = supervisor.zip(summary.stopped.take()) else {
         return Err(match summary.failure.or(failure) {
-            Some(reason) => {
-                Failure::Cluster(reason.replace(inside::RUN_DIR, &dir.path().to_string_lossy()))
-            }
+            Some(reason) => failure_in(&dir, &reason),
             None => Failure::Usage(format!("the run ended before {at}; choose an earlier time")),
         });
     };

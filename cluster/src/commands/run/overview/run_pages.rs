@@ -1,6 +1,7 @@
 //! Finds the HTML reports of the runs that the shards of a series saved.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
@@ -8,6 +9,7 @@ use paxosctl_engine::under_test::ExecutionMode;
 use serde::Deserialize;
 
 use super::PassCounts;
+use crate::commands::report::read_below;
 use crate::commands::run::paths::normalize;
 use crate::state::RunDir;
 
@@ -35,27 +37,18 @@ impl RunPages {
         let mut pages = RunPages::default();
         let base = resolved(overview.parent().unwrap_or(overview));
         for dir in dirs {
-            pages.search(&resolved(dir), &base, MAX_DEPTH);
+            let Ok(runs) = read_below::<_, Infallible>(&resolved(dir), MAX_DEPTH, &|below| {
+                Ok(RunDir::open_with_result(below).ok())
+            });
+            for run in runs.iter().filter(|run| run.page().is_file()) {
+                let json = fs::read(run.result()).unwrap_or_default();
+                if let Ok(RunIdentity { plan, seed, world }) = serde_json::from_slice(&json) {
+                    let by_seed = pages.by_plan.entry((plan, world)).or_default();
+                    by_seed.insert(seed, relative(&run.page(), &base));
+                }
+            }
         }
         pages
-    }
-
-    fn search(&mut self, dir: &Path, base: &Path, depth: u32) {
-        if let Ok(run) = RunDir::open_with_result(dir) {
-            let result = fs::read(run.result()).ok().filter(|_| run.page().is_file());
-            let identity = result.and_then(|json| serde_json::from_slice(&json).ok());
-            if let Some(RunIdentity { plan, seed, world }) = identity {
-                let by_seed = self.by_plan.entry((plan, world)).or_default();
-                by_seed.insert(seed, relative(&run.page(), base));
-            }
-        } else if depth > 0 {
-            let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-            let mut below: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
-            below.sort();
-            for dir in below {
-                self.search(&dir, base, depth - 1);
-            }
-        }
     }
 
     /// The reports of one plan, by seed.

@@ -1,89 +1,18 @@
-//! Writes the files that every run leaves in its directory, whatever the backend.
+//! Streams a run's history to its directory.
 
 use std::cell::Cell;
 use std::fs;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, Write};
 use std::path::Path;
 
-use nix::fcntl::posix_fallocate;
 use paxosctl_engine::history::{HistoryWriter, Line};
-use paxosctl_engine::plan::{Plan, Project};
-use paxosctl_engine::result::{Reason, Verdict};
 
-use super::super::check_run::CheckedRun;
-use super::super::reporting::saved_page;
-use super::super::timeline;
 use crate::exit::Failure;
-use crate::output::note;
 use crate::private_fs;
-use crate::process::trial::is_trial;
-use crate::state::{ChecksummedFile, Execution, RunDir, RunLocation};
+use crate::state::{ChecksummedFile, RunDir};
 
-/// Preallocated file that reserves disk space for the result during a run.
-const RESERVE_FILE: &str = "reserve";
-const RESERVED_BYTES: i64 = 512 << 10;
 /// A disk with less free space than this counts as full.
 const MIN_FREE_BYTES: usize = 256 << 10;
-
-/// Creates the run directory and saves the plan and its schedule.
-///
-/// # Errors
-/// The files cannot be written.
-pub(in crate::commands) fn create_run_dir(
-    location: &RunLocation,
-    plan: &Plan,
-    seed: u64,
-) -> Result<RunDir, Failure> {
-    let dir = RunDir::create(location, &plan.name, seed)?;
-    // A trial's directory is temporary. The trial is guarded if it is imported.
-    let dir = if is_trial() { dir } else { dir.guarded(plan)? };
-    begin(&dir, plan, seed).map(|()| dir)
-}
-
-/// Saves the plan and its schedule.
-///
-/// # Errors
-/// The files cannot be written.
-pub(in crate::commands) fn begin(dir: &RunDir, plan: &Plan, seed: u64) -> Result<(), Failure> {
-    // It comes first, because the other files are recognized by it.
-    save_resolved_plan(dir, plan)?;
-    dir.save(&dir.plan(), &plan.source)?;
-    dir.save(&dir.schedule(), &timeline::render(plan, seed))?;
-    if let Some(project) = Project::of(plan) {
-        save_project(dir, &project)?;
-    }
-    reserve_space(dir);
-    Ok(())
-}
-
-/// # Errors
-/// The file cannot be written.
-pub(in crate::commands) fn save_project(dir: &RunDir, project: &Project) -> Result<(), Failure> {
-    // JSON cannot hold a path that is not UTF-8. Derived plans then look for the project themselves.
-    serde_json::to_string_pretty(project).map_or(Ok(()), |text| {
-        dir.save(&dir.path().join(Project::FILE), &text)
-    })
-}
-
-/// # Errors
-/// The file cannot be written.
-pub(in crate::commands) fn save_resolved_plan(dir: &RunDir, plan: &Plan) -> Result<(), Failure> {
-    let resolved = serde_json::to_string_pretty(plan).expect("a plan is JSON");
-    dir.save(&dir.resolved_plan(), &resolved)
-}
-
-/// Replaces the plan of a run by one that refers to its project.
-///
-/// # Errors
-/// The files cannot be written.
-pub(in crate::commands) fn save_portable_plan(
-    dir: &RunDir,
-    project: &Project,
-    plan: &Plan,
-) -> Result<(), Failure> {
-    save_project(dir, project)?;
-    dir.save(&dir.plan(), &project.portable(plan))
-}
 
 /// Saves the history that `run` produces, before any check. `run` receives a sink for lines, and a predicate that tells
 /// it to stop because no more can be written. The history is then truncated at that point.
@@ -176,73 +105,10 @@ fn probe_space(dir: &Path) -> io::Result<()> {
     written
 }
 
-/// Reserves space for the result in case the disk fills up.
-fn reserve_space(dir: &RunDir) {
-    let path = dir.path().join(RESERVE_FILE);
-    let file = private_fs::options().write(true).open(&path);
-    // Best effort: without the reserve, the result may not fit.
-    if let Ok(file) = file
-        && posix_fallocate(&file, 0, RESERVED_BYTES).is_err()
-    {
-        let _ = fs::remove_file(&path);
-    }
-}
-
-/// Publishes the servers' files, records the run directory in the result, and saves the result and its HTML report. `truncated` is the reason that the
-/// history was truncated, if it was.
-///
-/// # Errors
-/// The files cannot be written. A full disk only causes a warning, and the verdict still counts.
-pub(in crate::commands) fn finish(
-    dir: &RunDir,
-    mut checked: CheckedRun,
-    truncated: Option<String>,
-) -> Result<CheckedRun, Failure> {
-    let _ = fs::remove_file(dir.path().join(RESERVE_FILE));
-    checked.result.notes.extend(dir.publish());
-    if truncated.is_some() && checked.result.verdict == Verdict::Pass {
-        checked.result.set_verdict(Verdict::Inconclusive);
-    }
-    if let Some(truncated) = truncated {
-        let reasons = &mut checked.result.reasons;
-        // Replace the checker's guess, made from the file alone, with the actual reason.
-        reasons.retain(|reason| *reason != Reason::HistoryEndsEarly);
-        reasons.insert(0, Reason::Aborted(truncated));
-    }
-    checked.result.run_dir = Some(dir.path().display().to_string());
-    // The run may have been moved since it was checked.
-    if checked.result.simulation.is_some() && checked.timeline.is_some() {
-        checked.result.command = Execution::replay_command(dir);
-    }
-    let page = (!is_trial()).then(|| {
-        checked.find_key_events(dir);
-        (dir.page(), saved_page(&checked))
-    });
-    for (path, text) in [(dir.result(), checked.result.json())]
-        .into_iter()
-        .chain(page)
-    {
-        let Err(error) = private_fs::write(&path, text) else {
-            continue;
-        };
-        if !matches!(
-            error.kind(),
-            ErrorKind::StorageFull | ErrorKind::QuotaExceeded
-        ) {
-            return Err(Failure::file("write", &path, error));
-        }
-        // A partial file would be mistaken for a complete one.
-        let _ = fs::remove_file(&path);
-        note(&format!(
-            "warning: {} is not saved: {error}; `paxosctl check` checks the run again",
-            path.display()
-        ));
-    }
-    Ok(checked)
-}
-
 #[cfg(test)]
 mod tests {
+    use std::io::ErrorKind;
+
     use paxosctl_engine::history::Phase;
 
     use super::*;
