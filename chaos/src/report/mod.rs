@@ -1,4 +1,4 @@
-//! The report formats of a result. Those of a run are methods of [`RunResult`](crate::result::RunResult).
+//! The report formats of a result. Those of a run are methods of [`RunResult`](crate::saved::result::RunResult).
 //!
 //! Text from nodes and clients is never markup: the writers in [`document`] escape it, as do JUnit and the page of a run.
 

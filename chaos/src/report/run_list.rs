@@ -10,7 +10,7 @@ use super::notes::changed_timing;
 use super::real_vs_sim::{COMPARISON_HEADER, compare_modes};
 use super::table::ReportTable;
 use super::text::count;
-use crate::result::{Reason, RunResult};
+use crate::saved::result::{Reason, RunResult};
 
 /// Maximum number of passed runs that get a row when the size is limited.
 const MAX_PASS_ROWS: usize = 100;

@@ -9,12 +9,12 @@ use std::thread;
 
 use paxosctl_engine::chat::check::DiskLog;
 use paxosctl_engine::chat::trace::{Sequence, TraceEvent, TraceStep, sequence_of_messages};
-use paxosctl_engine::checker::{ParsedHistory, RunChecker};
-use paxosctl_engine::history::FaultStep;
+use paxosctl_engine::check::checker::{ParsedHistory, RunChecker};
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::shell_path;
 use paxosctl_engine::report::Timeline;
-use paxosctl_engine::result::{CheckResult, ProgramRun, RunResult, Simulation, Verdict};
+use paxosctl_engine::saved::history::FaultStep;
+use paxosctl_engine::saved::result::{CheckResult, ProgramRun, RunResult, Simulation, Verdict};
 use paxosctl_faults::ServerId;
 use paxosctl_judge::OrderBy;
 

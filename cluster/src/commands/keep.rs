@@ -8,14 +8,16 @@ use std::ops::Range;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
+use paxosctl_engine::check::target_check;
 use paxosctl_engine::plan::{
     self, Failpoint, Plan, Project, Regression, Requirement, emit, shell_path,
 };
-use paxosctl_engine::report::{Exploration, wrap_text};
-use paxosctl_engine::result::{Explanation, RunResult, Stack};
-use paxosctl_engine::shrink::flaky::SMALL;
-use paxosctl_engine::shrink::{FailureRate, target_check};
+use paxosctl_engine::report::wrap_text;
+use paxosctl_engine::saved::result::{Explanation, RunResult, Stack};
 use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_search::explore::summary::Exploration;
+use paxosctl_search::shrink::FailureRate;
+use paxosctl_search::shrink::flaky::SMALL;
 use paxosctl_text::{count, sanitize};
 
 use super::shrink::{Measured, MinimizeOptions, Reference, SHRUNK_FILE, programs_checksum};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use paxosctl_engine::result::{RunResult, SCHEMA_VERSION};
+use paxosctl_engine::saved::result::{RunResult, SCHEMA_VERSION};
 
 use super::reporting::Reports;
 use super::run::shard::merge;

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use paxosctl_engine::chat::trace::section;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::report::{TerminalStyle, html_index, verdict_line};
-use paxosctl_engine::result::RunResult;
+use paxosctl_engine::saved::result::RunResult;
 use paxosctl_text::escape_ci_commands;
 
 use super::check_run::CheckedRun;

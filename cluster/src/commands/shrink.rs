@@ -9,11 +9,12 @@ mod runner;
 use std::path::Path;
 
 use paxosctl_engine::chat::sim::{self, PlantedBug, SimOptions};
+use paxosctl_engine::check::target_check;
 use paxosctl_engine::plan::{Plan, TrafficAction, shell_path};
-use paxosctl_engine::result::{Explanation, FailureSignature, RunResult};
+use paxosctl_engine::saved::result::{Explanation, FailureSignature, RunResult};
 use paxosctl_engine::schedule::expand_random;
-use paxosctl_engine::shrink::{Budget, ShrinkResult, StopReason, shrink, target_check};
 use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_search::shrink::{Budget, ShrinkResult, StopReason, shrink};
 
 use super::check_run::{self, saved_result};
 use super::event_format::count;

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use paxosctl_engine::result::RunResult;
+use paxosctl_engine::saved::result::RunResult;
 use paxosctl_engine::under_test::ExecutionMode;
 use tempfile::TempDir;
 

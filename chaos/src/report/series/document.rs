@@ -9,7 +9,7 @@ use crate::report::document::{Blocks, plain_lines};
 use crate::report::junit::{Suite, document};
 use crate::report::table::{ReportTable, Tone};
 use crate::report::text::{count, sanitize};
-use crate::result::Verdict;
+use crate::saved::result::Verdict;
 
 /// Failed runs that are listed for each plan.
 const MAX_LISTED: usize = 50;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::text::{count, sanitize};
 use super::{DelayedPasses, FailureGroups};
-use crate::result::{
+use crate::saved::result::{
     Damage, FailureSignature, Outcome, PanicTally, Reason, RunResult, Shortfall, Verdict,
 };
 use crate::under_test::ExecutionMode;

@@ -4,7 +4,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::{FailedRun, PassCounts, Series};
 use crate::report::{describe_repeats, sanitize, wrap_text};
-use crate::result::Verdict;
+use crate::saved::result::Verdict;
 
 /// Maximum failed runs listed with the command that reproduces them.
 const MAX_COMMANDS: usize = 10;
@@ -130,7 +130,7 @@ fn rate(counts: &PassCounts, columns: usize) -> String {
 mod tests {
     use super::*;
     use crate::report::FailureGroups;
-    use crate::result::{Reason, RunResult};
+    use crate::saved::result::{Reason, RunResult};
 
     fn result(plan: &str, seed: u64, verdict: Verdict) -> RunResult {
         let command = format!("paxosctl run {plan}.yaml --seed {seed}");

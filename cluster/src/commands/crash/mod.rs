@@ -12,11 +12,11 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::shell_path;
-use paxosctl_engine::result::Verdict;
 use paxosctl_engine::run::image_options;
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::result::Verdict;
 use paxosctl_engine::system::Description;
 use paxosctl_engine::workload::Model;
 use paxosctl_text::{sanitize, time};

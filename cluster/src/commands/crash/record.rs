@@ -17,11 +17,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use paxosctl_engine::checker;
-use paxosctl_engine::history::{Line, Phase};
+use paxosctl_engine::check::checker;
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::{Outcome, RunResult, Verdict};
 use paxosctl_engine::run::{self as run_loop, RunOutcome};
+use paxosctl_engine::saved::history::{Line, Phase};
+use paxosctl_engine::saved::result::{Outcome, RunResult, Verdict};
 use paxosctl_engine::system::Description;
 use paxosctl_text::sanitize;
 

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::report::Confirmation;
-use paxosctl_engine::result::{Explanation, RunResult, Verdict};
-use paxosctl_engine::shrink::flaky::Signature;
+use paxosctl_engine::saved::result::{Explanation, RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_search::explore::summary::Confirmation;
+use paxosctl_search::shrink::flaky::Signature;
 
 use super::super::check_run::saved_plan;
 use super::super::run::deterministic::CoverageUse;

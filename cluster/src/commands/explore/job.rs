@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use paxosctl_engine::explore::{Trial, Vocabulary, measure_failover, observe};
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::Verdict;
+use paxosctl_engine::saved::result::Verdict;
 use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_search::explore::{Trial, Vocabulary, measure_failover, observe};
 
 use super::super::check_run::CheckedRun;
 use super::super::run::deterministic::CoverageUse;

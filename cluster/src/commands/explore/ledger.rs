@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::fs;
 use std::path::Path;
 
-use paxosctl_engine::explore::Ledger;
+use paxosctl_search::explore::Ledger;
 use paxosctl_text::decode;
 
 use super::super::report::read_below;

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, access, unlink};
-use paxosctl_engine::explore::Ledger;
-use paxosctl_engine::report::{Ending, Exploration, TerminalStyle};
-use paxosctl_engine::result::{CodeCoverage, Verdict};
+use paxosctl_engine::report::TerminalStyle;
+use paxosctl_engine::saved::result::{CodeCoverage, Verdict};
+use paxosctl_search::explore::Ledger;
+use paxosctl_search::explore::summary::{Ending, Exploration};
 
 use super::super::check_run::read_saved;
 use super::super::event_format::count;
@@ -226,7 +227,7 @@ fn combine(shards: BTreeMap<u32, Exploration>, of: u32) -> Exploration {
             Ending::CouldNotRun => ending = Ending::CouldNotRun,
             _ => omissions.push(format!("shard {number}/{of} did not finish")),
         }
-        paxosctl_engine::explore::inline_dir(&mut shard);
+        paxosctl_search::explore::inline_dir(&mut shard);
         match &mut merged {
             Some(merged) => merged.merge(shard),
             None => merged = Some(shard),

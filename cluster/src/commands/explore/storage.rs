@@ -7,8 +7,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use paxosctl_engine::explore::PASSING_DIR;
 use paxosctl_engine::plan::{Plan, Project};
+use paxosctl_search::explore::PASSING_DIR;
 
 use super::super::check_run::CheckedRun;
 use super::super::run::stages::report::write_page;

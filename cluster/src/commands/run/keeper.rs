@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use paxosctl_engine::name::runs_dir_name;
-use paxosctl_engine::result::Verdict;
+use paxosctl_engine::saved::result::Verdict;
 
 use super::matrix::run_name;
 use super::stages::Run;

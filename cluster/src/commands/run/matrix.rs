@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::Shortfall;
+use paxosctl_engine::saved::result::Shortfall;
 use paxosctl_engine::schedule;
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;

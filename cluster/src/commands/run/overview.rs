@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::report::{FailedRun, HtmlCell, HtmlTables, PassCounts, describe_passes};
-use paxosctl_engine::result::Verdict;
+use paxosctl_engine::saved::result::Verdict;
 use paxosctl_engine::wilson;
 use paxosctl_judge::OrderBy;
 use paxosctl_text::sanitize;

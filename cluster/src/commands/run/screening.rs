@@ -3,9 +3,9 @@
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
-use paxosctl_engine::history::micros;
-use paxosctl_engine::result::Verdict;
 use paxosctl_engine::run::could_not_run;
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::result::Verdict;
 
 use super::stages::Run;
 use super::stages::execute::simulator::simulate;

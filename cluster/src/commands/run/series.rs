@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use paxosctl_engine::plan::{Plan, Requirement};
 use paxosctl_engine::report::Series;
-use paxosctl_engine::result::{RunResult, Verdict};
+use paxosctl_engine::saved::result::{RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;
 

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::report::Series;
-use paxosctl_engine::result::{Verdict, mode_name};
 use paxosctl_engine::run::image_options;
+use paxosctl_engine::saved::result::{Verdict, mode_name};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use paxosctl_engine::report::{self, FailedRun, fit, wrap_text};
-use paxosctl_engine::result::{RunResult, Verdict, mode_name};
+use paxosctl_engine::saved::result::{RunResult, Verdict, mode_name};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;
 use unicode_width::UnicodeWidthStr;

@@ -9,7 +9,7 @@ use std::thread;
 use nix::sys::resource::{Resource, getrlimit};
 use paxosctl_engine::chat::sim;
 use paxosctl_engine::plan::{self, Plan, PlanErrors};
-use paxosctl_engine::result::mode_name;
+use paxosctl_engine::saved::result::mode_name;
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;
 

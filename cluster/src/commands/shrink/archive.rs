@@ -3,10 +3,10 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-use paxosctl_engine::explain::{Sample, SavedRun};
 use paxosctl_engine::plan::{self, Plan, Project, emit, shell_path};
-use paxosctl_engine::result::{Explanation, RunResult};
-use paxosctl_engine::shrink::flaky::Trace;
+use paxosctl_engine::saved::result::{Explanation, RunResult};
+use paxosctl_search::explain::{Sample, SavedRun};
+use paxosctl_search::shrink::flaky::Trace;
 
 use crate::backend::external::{file_operations, remove_data};
 use crate::commands::check_run;

@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-use paxosctl_engine::explain::Experimenter;
 use paxosctl_engine::plan::{self, Plan, Project, Requirement, emit};
-use paxosctl_engine::result::{Explanation, RunResult};
 use paxosctl_engine::run::image_options;
+use paxosctl_engine::saved::result::{Explanation, RunResult};
 use paxosctl_engine::schedule::expand_random;
-use paxosctl_engine::shrink::flaky::{self, ClaimGuard, Limits, Signature};
 use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_search::explain::Experimenter;
+use paxosctl_search::shrink::flaky::{self, ClaimGuard, Limits, Signature};
 
 use super::archive::Archive;
 use super::outcome::{Minimized, SearchOutcome};

@@ -4,11 +4,11 @@ use std::fs;
 use std::ops::Range;
 
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::RunResult;
+use paxosctl_engine::saved::result::RunResult;
 use paxosctl_engine::schedule::expand_random;
-use paxosctl_engine::shrink::FailureRate;
-use paxosctl_engine::shrink::flaky::{self, ClaimGuard, Trace, Trial};
 use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_search::shrink::FailureRate;
+use paxosctl_search::shrink::flaky::{self, ClaimGuard, Trace, Trial};
 
 use super::processes::MinimizeOptions;
 use super::runner::SubprocessRunner;

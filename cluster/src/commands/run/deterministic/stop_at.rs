@@ -7,8 +7,8 @@ use std::io::Write;
 use std::process::Child;
 use std::time::Duration;
 
-use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::shell_path;
+use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_sim::StoppedProcess;

@@ -3,8 +3,8 @@
 use std::mem::take;
 
 use paxosctl_engine::chat::trace::sequence;
-use paxosctl_engine::result::{Reason, RunResult, Verdict};
 use paxosctl_engine::run::could_not_run;
+use paxosctl_engine::saved::result::{Reason, RunResult, Verdict};
 use paxosctl_text::sanitize;
 
 use super::Run;

@@ -5,7 +5,7 @@ use std::path::Path;
 use paxosctl_engine::chat::trace::{section, text};
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::report::{FailedRun, FailureGroups, Series};
-use paxosctl_engine::result::{RunResult, Verdict};
+use paxosctl_engine::saved::result::{RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
 
 use super::save::write_unless_full;

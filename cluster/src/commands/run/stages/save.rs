@@ -4,7 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use paxosctl_engine::result::{CodeCoverage, Reason, Verdict};
+use paxosctl_engine::saved::result::{CodeCoverage, Reason, Verdict};
 
 use super::Run;
 use super::execute::Executed;

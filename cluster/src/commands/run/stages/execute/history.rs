@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
-use paxosctl_engine::history::{HistoryWriter, Line};
+use paxosctl_engine::saved::history::{HistoryWriter, Line};
 
 use crate::exit::Failure;
 use crate::private_fs;
@@ -109,7 +109,7 @@ fn probe_space(dir: &Path) -> io::Result<()> {
 mod tests {
     use std::io::ErrorKind;
 
-    use paxosctl_engine::history::Phase;
+    use paxosctl_engine::saved::history::Phase;
 
     use super::*;
 

@@ -6,7 +6,7 @@ pub(in crate::commands::run) mod simulator;
 
 use paxosctl_engine::chat::trace::TraceStep;
 use paxosctl_engine::plan::{Plan, lints};
-use paxosctl_engine::result::ProgramRun;
+use paxosctl_engine::saved::result::ProgramRun;
 use paxosctl_engine::under_test::ExecutionMode;
 
 use super::Run;

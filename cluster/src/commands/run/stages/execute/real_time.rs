@@ -3,8 +3,8 @@
 use std::fs;
 
 use paxosctl_engine::fail_fast;
-use paxosctl_engine::history::Line;
 use paxosctl_engine::run::RunOutcome;
+use paxosctl_engine::saved::history::Line;
 use paxosctl_engine::schedule::all_servers;
 use paxosctl_engine::system::{Description, MaelstromConfig};
 use paxosctl_engine::under_test::{Backend, ExecutionMode, clock_offset};

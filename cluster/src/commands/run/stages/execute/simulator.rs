@@ -1,8 +1,8 @@
 //! Executes a run in the chat's simulator.
 
 use paxosctl_engine::chat::sim::{self, SimOptions, SimulatedRun};
-use paxosctl_engine::history::Line;
 use paxosctl_engine::run::RunOutcome;
+use paxosctl_engine::saved::history::Line;
 
 use super::{Executed, Run, record_history};
 use crate::exit::Failure;
