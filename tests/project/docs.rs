@@ -317,6 +317,7 @@ fn code_map_names_existing_paths() {
         "chaos/tests",
         "chaos/judge",
         "chaos/judge/src",
+        "chaos/search/src",
         "cluster/src",
         "cluster/src/commands",
         "cluster/hosts/src",
