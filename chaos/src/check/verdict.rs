@@ -25,7 +25,7 @@ pub(crate) fn empty_result(base: &CheckBase) -> RunResult {
         duration_us: base.record.end_us,
         servers: header.servers.len(),
         windows: super::windows(base),
-        world: crate::under_test::execution_mode(header.world, header.system.is_none()),
+        world: header.world,
         planted: header.planted.clone(),
         ..RunResult::could_not_run(&header.plan, header.seed, &header.command, String::new())
     }

@@ -14,7 +14,7 @@ use crate::report::Timeline;
 use crate::saved::history::{HistoryEnding, Phase, RunHeader, RunRecord, VERSION};
 use crate::saved::result::{RunResult, Verdict};
 use crate::system::Claim;
-use crate::under_test::RecordedMode;
+use crate::under_test::ExecutionMode;
 use crate::workload::{JepsenWorkload, Model, Workload};
 
 /// Options for [`check`].
@@ -125,7 +125,7 @@ pub fn import(
     memory_limit: usize,
     (file, command): (&str, &str),
 ) -> Result<OpHistory, ImportError> {
-    let imported = workloads::import(input, &workload, keys_in_values, memory_limit)?;
+    let imported = workloads::import(input, workload, keys_in_values, memory_limit)?;
     Ok(to_op_history(imported, (file, command)))
 }
 
@@ -143,7 +143,7 @@ fn to_op_history(imported: Imported, (file, command): (&str, &str)) -> OpHistory
         formed_with: None,
         clients: Vec::new(),
         command: command.to_owned(),
-        world: RecordedMode::default(),
+        world: ExecutionMode::default(),
         system: None,
         planted: None,
     });

@@ -181,7 +181,8 @@ pub fn is_compose(path: &Path) -> bool {
 ///
 /// # Errors
 /// All errors and unsupported features in the file, at once.
-pub fn describe_compose(
+#[cfg(test)]
+fn describe_compose(
     path: &Path,
     services: &[String],
     name: Option<&str>,

@@ -34,7 +34,7 @@ pub use annotations::{Annotation, workflow_commands};
 use delayed_passes::DelayedPasses;
 pub use group_failures::{FailureGroups, describe_repeats, format_seeds};
 pub(crate) use html::escaped;
-pub use html::{DRAWING, HtmlCell, HtmlTables, STYLE, Section, html_index, html_of_tables};
+pub use html::{DRAWING, HtmlCell, HtmlTables, STYLE, html_index};
 pub use imported::transactions::TransactionsReport;
 pub use run::{pretty_json, verdict_line};
 

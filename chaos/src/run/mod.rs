@@ -227,7 +227,7 @@ impl Run<'_> {
                 .filter(|&members| usize::from(members) < schedule::all_servers(self.plan).len()),
             clients,
             command,
-            world: crate::under_test::recorded_mode(self.backend.world()),
+            world: self.backend.world(),
             planted,
         };
         (self.sink)(Line::Run(header));

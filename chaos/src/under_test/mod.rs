@@ -39,7 +39,7 @@ pub use exit_status::{CRASH_MARKERS, Crash, ExitStatus, reports_fault};
 pub use expected_exit::ExpectedExit;
 pub use host_fault_rules::HostFaultTables;
 pub use jobs::{JobId, JobTable, RunningAction};
-pub use mode::{ExecutionMode, RecordedMode, execution_mode, recorded_mode};
+pub use mode::ExecutionMode;
 pub use observation::{LinkHits, LogSource, MessageCounts, Observation, Readiness, ReplicaLog};
 pub use operator::{CommandId, CommandResult, OperatorBackend};
 pub use paxosctl_faults::host::{Flipped, LostData, MAX_WRITEBACK_DELAY, flip, written_bytes};

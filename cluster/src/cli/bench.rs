@@ -44,7 +44,7 @@ pub enum BenchCommand {
     #[command(hide = true)]
     Syncs,
     /// Generate load (used by other benchmarks)
-    #[command(name = "talk", hide = true)]
+    #[command(hide = true)]
     Load,
 }
 

@@ -29,15 +29,17 @@ fn parse_image(text: &str) -> Result<(String, String), &'static str> {
 impl ComposeOptions {
     /// The project of these files, whose servers are `services`.
     pub fn project(&self, files: Vec<PathBuf>, services: &[String]) -> ComposeProject {
-        let mut project = ComposeProject::default();
-        project.files = files;
-        project.services = services.to_vec();
-        project.profiles.clone_from(&self.profiles);
-        project.without.clone_from(&self.without);
-        for (services, image) in &self.images {
-            let each = services.split(',').map(|it| (it.to_owned(), image.clone()));
-            project.images.extend(each);
+        let images = self.images.iter().flat_map(|(services, image)| {
+            services
+                .split(',')
+                .map(|service| (service.to_owned(), image.clone()))
+        });
+        ComposeProject {
+            files,
+            services: services.to_vec(),
+            profiles: self.profiles.clone(),
+            without: self.without.clone(),
+            images: images.collect(),
         }
-        project
     }
 }

@@ -146,7 +146,7 @@ impl ClientResponse {
         self.write_with(None, out);
     }
 
-    /// Like [`ClientResponse::write`], with a field that this released type cannot gain.
+    /// Like [`ClientResponse::write`], with the result of the client's JSON pointer, if it has one.
     pub(crate) fn write_with(&self, answer_pointer: Option<PointerResult>, out: &mut Vec<u8>) {
         let (kind, value, error) = match &self.outcome {
             Outcome::Ok { value } => (Kind::Ok, value.as_ref(), None),

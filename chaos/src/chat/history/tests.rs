@@ -144,7 +144,7 @@ fn lines_out_of_place_are_errors() {
     }
     assert_eq!(
         read_error(&lines).1,
-        "line 1: the history has format version 1, but this paxosctl reads versions 2 to 3"
+        "line 1: the history has format version 1, but this paxosctl reads versions 2 to 6"
     );
 
     let stranger = Line::Log {

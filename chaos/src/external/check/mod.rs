@@ -322,8 +322,8 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
             found
         }
         Claim::Ordered(order) => workloads::check_sessions(&context.workload, order),
-        Claim::AtLeastOnce => workloads::check_at_least_once(&context.workload, &workload),
-        _ => workloads::check(&context.workload, &workload),
+        Claim::AtLeastOnce => workloads::check_at_least_once(&context.workload, workload),
+        _ => workloads::check(&context.workload, workload),
     };
     let checks = found.into_iter().map(|found| {
         let mut check = context.to_check(found);

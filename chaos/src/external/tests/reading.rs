@@ -100,8 +100,8 @@ fn malformed_line_is_reported_with_its_number() {
         assert!(text.contains(wanted), "{text}");
         assert_eq!(found, index as u64 + 1, "{text}");
     }
-    let old = text.replacen("\"version\":4", "\"version\":3", 1);
-    assert!(error(old.as_bytes()).1.contains("format version 3"));
+    let old = text.replacen("\"version\":6", "\"version\":7", 1);
+    assert!(error(old.as_bytes()).1.contains("format version 7"));
 }
 
 /// Scripted operations have lower ids than those of loads.

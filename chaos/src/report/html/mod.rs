@@ -25,7 +25,7 @@ use merged_log::MergedLog;
 
 pub use attachments::masked_plan;
 pub use index::html_index;
-pub use tables::{HtmlCell, HtmlTables, Section, html_of_tables};
+pub use tables::{HtmlCell, HtmlTables};
 pub(super) use tables::{relative_url, static_page, table_markup};
 
 /// The script that draws charts over one time axis, for any page. It shares a scope with the page's own script, which

@@ -10,35 +10,6 @@ use crate::saved::result::Verdict;
 
 const PAGE: &str = include_str!("page/index.html");
 
-/// A table under a title.
-#[derive(Debug)]
-pub struct Section {
-    pub title: &'static str,
-    pub header: &'static [&'static str],
-    /// The rows, as unescaped text. The verdict colours the first cell of each.
-    pub rows: Vec<(Verdict, Vec<String>)>,
-    /// Text to show if there are no rows.
-    pub or_else: &'static str,
-}
-
-/// A page with nothing but tables.
-pub fn html_of_tables(title: &str, sections: &[Section]) -> String {
-    let mut page = HtmlTables::default();
-    for section in sections {
-        let rows = section
-            .rows
-            .iter()
-            .map(|(verdict, cells)| (*verdict, cells.iter().map(HtmlCell::text).collect()));
-        page.add(
-            section.title,
-            section.header,
-            rows.collect(),
-            section.or_else,
-        );
-    }
-    page.render(title)
-}
-
 /// The content of a table cell: text and links.
 #[derive(Debug, Clone, Default)]
 pub struct HtmlCell {

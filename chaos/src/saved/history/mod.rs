@@ -50,7 +50,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::saved::record::{Circumstances, Record};
 use crate::under_test::{
-    Action, LinkHits, LogSource, MessageCounts, NodeChange, Readiness, RecordedMode,
+    Action, ExecutionMode, LinkHits, LogSource, MessageCounts, NodeChange, Readiness,
 };
 pub use crate::units::micros;
 use crate::workload::{Call, Return};
@@ -151,7 +151,7 @@ pub struct RunHeader {
     /// The command that repeats this run.
     pub command: String,
     #[serde(default)]
-    pub world: RecordedMode,
+    pub world: ExecutionMode,
     /// The system under test, unless it is the chat.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system: Option<String>,

@@ -82,7 +82,7 @@ mod tests {
 
     use super::*;
 
-    /// The released methods of [`ProcessStates`] scan all spans.
+    /// The reference methods in `process_scan` scan all spans.
     #[test]
     fn lookups_match_a_scan_of_all_spans() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | a [`Record`] | a `hits` line whose rule is no fault's id |
 //! | the ports of a link rule | message types such as `port:2380` |
+//! | the mode `deterministic` | `simulation`, in a header that names a system |
 //!
 //! Chunks of a history are parsed without its header, so the forms are recognized by their content.
 
@@ -11,10 +12,15 @@ use paxosctl_faults::link::PortRange;
 
 use super::Line;
 use crate::saved::record::{ClockGaps, Fact, Fate, OtherPorts, OutsideData, Record};
-use crate::under_test::{Action, LinkHits};
+use crate::under_test::{Action, ExecutionMode, LinkHits};
 
 pub(super) fn upgrade(mut line: Line) -> Line {
     match &mut line {
+        Line::Run(header)
+            if header.world == ExecutionMode::Simulation && header.system.is_some() =>
+        {
+            header.world = ExecutionMode::Deterministic
+        }
         Line::Hits(hits) => {
             if let Some(fact) = encoded_fact(hits) {
                 let at_us = hits.at_us;

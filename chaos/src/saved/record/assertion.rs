@@ -40,12 +40,6 @@ pub struct AssertionRecord {
 
 impl AssertionRecord {
     /// Parses a line of an SDK's output. `None` for other lines, such as events and guidance.
-    pub fn from_sdk_line(node: &str, line: &[u8]) -> Option<AssertionRecord> {
-        let mut record = AssertionRecord::parse(node, line)?;
-        record.details = record.details.map(|it| truncate(&it, MAX_DETAILS));
-        Some(record)
-    }
-
     fn parse(node: &str, line: &[u8]) -> Option<AssertionRecord> {
         let line = String::from_utf8_lossy(line);
         if let Ok(line) = serde_json::from_slice(line.as_bytes()) {
@@ -59,7 +53,7 @@ impl AssertionRecord {
         records.max_by_key(|record| record.status() == AssertionStatus::Violated)
     }
 
-    /// Whether a line is an assertion that [`AssertionRecord::from_sdk_line`] should have understood.
+    /// Whether a line is an assertion that [`read_assertion`] should have understood.
     pub fn is_expected_in(line: &[u8]) -> bool {
         let line = String::from_utf8_lossy(line);
         line.contains(r#"{"antithesis_assert""#) && !line.contains(CGO_ADVICE)
@@ -159,7 +153,7 @@ mod tests {
 
     fn parse(fields: &Json) -> Option<AssertionRecord> {
         let line = json!({ "antithesis_assert": fields }).to_string();
-        AssertionRecord::from_sdk_line("s1", line.as_bytes())
+        read_assertion("s1", line.as_bytes(), &str::to_owned)
     }
 
     #[test]
@@ -170,7 +164,7 @@ mod tests {
             )
         };
         let status = |line: &str| {
-            AssertionRecord::from_sdk_line("s1", line.as_bytes()).map(|record| record.status())
+            read_assertion("s1", line.as_bytes(), &str::to_owned).map(|record| record.status())
         };
         let deep = "[".repeat(200) + &"]".repeat(200);
         for details in [r#""\\ud \" \udcff""#, "[NaN, -Infinity, 1e999]", &deep] {
@@ -265,7 +259,7 @@ read_assertion("s1", line.as_bytes(), &|it| it.replace("hunter2", "*******")).ex
             "{\"antithesis_assert\":{\"hit\":tr",
             "{\"antithesis_assert\":7}",
         ] {
-            assert_eq!(AssertionRecord::from_sdk_line("s1", line.as_bytes()), None);
+            assert_eq!(read_assertion("s1", line.as_bytes(), &str::to_owned), None);
         }
     }
 }

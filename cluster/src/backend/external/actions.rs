@@ -30,7 +30,7 @@ impl ExternalBackend {
             }
             Action::Links { rules } => return self.set_links(rules),
             Action::Machine { rules } => {
-                return Ok(self.set_host_faults(&rules));
+                return Ok(self.set_host_faults(rules));
             }
             // Plans with such faults are rejected at parse time.
             Action::Add { .. } | Action::Remove { .. } | Action::Replace { .. } => {

@@ -1,4 +1,4 @@
-//! `bench talk`: a load generator in its own process, so that it can run inside a host. It reads its job from stdin.
+//! `bench load`: a load generator in its own process, so that it can run inside a host. It reads its job from stdin.
 
 use std::io::{self, Read};
 use std::net::SocketAddr;

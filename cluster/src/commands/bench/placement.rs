@@ -109,7 +109,7 @@ impl Placement {
             ms,
         };
         let timeout = GRACE_PERIOD + Duration::from_millis(ms);
-        self.run_subcommand("load", "talk", &row::json(&job), timeout, interrupt)
+        self.run_subcommand("load", "load", &row::json(&job), timeout, interrupt)
     }
 
     /// Latency of one append plus sync in a server's directory, in microseconds.

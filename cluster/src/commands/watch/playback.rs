@@ -8,7 +8,7 @@ use paxosctl_engine::chat::sim::{self, SimOptions};
 use paxosctl_engine::chat::trace::{TraceEvent, TraceStep};
 use paxosctl_engine::saved::history::{Line, RunHeader};
 use paxosctl_engine::saved::result::RunResult;
-use paxosctl_engine::under_test::RecordedMode;
+use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;
 
 use super::super::check_run::saved_plan;
@@ -207,7 +207,7 @@ fn merged(history: &Path, trace: Vec<TraceStep>) -> io::Result<Vec<PlaybackEvent
 /// # Errors
 /// A notice for the page that explains why there is no trace.
 fn load_trace(dir: &RunDir, header: &RunHeader) -> Result<Vec<TraceStep>, String> {
-    if header.world == RecordedMode::Simulation && header.system.is_none() {
+    if header.world == ExecutionMode::Simulation {
         return resimulate(dir, header).map_err(|reason| {
             format!("Individual messages are unavailable: {reason}. Showing the saved history.")
         });

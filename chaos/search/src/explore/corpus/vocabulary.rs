@@ -61,6 +61,7 @@ pub struct Vocabulary {
 
 impl Vocabulary {
     /// Counts the lines of one server's output.
+    #[cfg(test)]
     pub fn add_output(&mut self, output: &str) {
         // Without times, no two lines are known to be printed together.
         let times_us = (0..).step_by((RESOLUTION * 1e6) as usize).map(Some);
@@ -68,6 +69,7 @@ impl Vocabulary {
     }
 
     /// Counts file operations. `event` is their `when` key, and `pattern` matches their files.
+    #[cfg(test)]
     pub fn add_file_operations(&mut self, event: &str, pattern: &str, count: u64) {
         self.add(Event::File(event.to_owned(), pattern.to_owned()), count);
     }
