@@ -112,6 +112,7 @@ fn hosts_names(
     );
     cluster.partition("a", ["b", "c"])?;
     cluster.partition_one_way("a", "b")?;
+    let _: std::net::TcpStream = cluster.connect("a", "b", 80)?;
     cluster.isolate("a")?;
     cluster.repair("a", "b")?;
     cluster.host("a")?;

@@ -79,8 +79,8 @@ fn runs_keep_their_verdicts_and_settings() {
             assert_has_every_field(&saved, &current, run);
             assert_eq!(checks(&current), checks(&saved), "{command} {run}");
         }
-        let plan: Plan =
-            serde_json::from_str(&read(&workdir, &format!("{dir}/plan.json"))).expect(run);
+        let json = read(&workdir, &format!("{dir}/plan.json"));
+        let plan = Plan::from_json(json.as_bytes()).expect(run);
         let yaml = emit::yaml(&plan);
         for setting in settings {
             assert!(yaml.contains(setting), "no `{setting}` in\n{yaml}");
