@@ -177,6 +177,54 @@ fn a_delete_on_a_lagging_galera_server_takes_effect() {
     workdir.run(&["run", "plan.yaml"]).expect_code(0);
 }
 
+/// s1 keeps serving while it is cut off from its replicas, so it cannot make a deletion durable, even one of nothing.
+fn assert_empty_deletions_wait_for_replicas(system: &str) {
+    for (workload, write, deletion) in [
+        ("register", "write: {kept: 1}", "delete: x"),
+        ("set", "add: 1", "remove: 2"),
+    ] {
+        let workdir = Workdir::new();
+        workdir.write_file(
+            "plan.yaml",
+            &format!(
+                "version: 1\nsystem: {system}\nworkload: {workload}\ncluster: {{servers: 2, clients: {{ann: s1}}}}\n\
+                 traffic: [{{at: 0s, as: ann, {write}}}, {{at: 2500ms, as: ann, {deletion}}}]\n\
+                 faults: [{{name: cut, when: {{acked: 1, and: 1200ms}}, for: 3s, partition: \"s1 | s2\"}}]\n\
+                 expect: {{no_ack_during: [cut]}}\nsettle: 30s\n"
+            ),
+        );
+        workdir.run(&["run", "plan.yaml", "--report", "json=result.json"]);
+        let result: Value = serde_json::from_slice(
+            &std::fs::read(workdir.path().join("result.json")).expect("a result"),
+        )
+        .expect("JSON");
+        let mut checks = result["checks"].as_array().expect("checks").iter();
+        let check = checks
+            .find(|check| check["property"] == "no-ack-during")
+            .expect("the check");
+        assert_eq!(check["outcome"], "holds", "{check}");
+    }
+}
+
+#[apply(costly!)]
+fn an_empty_deletion_waits_for_the_standby_of_postgres() {
+    require(&[Need::Hosts, Need::Program("postgres")]);
+    assert_empty_deletions_wait_for_replicas(
+        r#"{use: postgres, arguments: "-c 'synchronous_standby_names=ANY 1 (*)'"}"#,
+    );
+}
+
+#[apply(costly!)]
+fn an_empty_deletion_waits_for_the_replica_of_redis() {
+    require(&[Need::Hosts, Need::Program("redis-server")]);
+    assert_empty_deletions_wait_for_replicas(
+        r#"{servers: {start: "redis-server --bind {ip} --protected-mode no --repl-diskless-sync-delay 0 --replicaof {s1.ip} 6379",
+                      ready: {run: "sh -c 'redis-cli -h {s1.ip} info replication | grep -q state=online'"}},
+            only: {s1: {start: "redis-server --bind {ip} --protected-mode no --repl-diskless-sync-delay 0"}},
+            clients: {speaks: redis, wait: 1}, workloads: [register, set], claims: durable}"#,
+    );
+}
+
 #[apply(slow!)]
 fn a_value_may_have_a_mebibyte() {
     let load = "rate: 5/s, keys: 1, mix: {read: 1, write: 1}, bytes: 1MiB";

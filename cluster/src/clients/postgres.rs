@@ -278,9 +278,12 @@ fn statements(key: &str, action: &Action) -> String {
              on conflict (key) do update set value = excluded.value",
             literal(value)
         ),
-        Action::Write(None) | Action::Delete => {
-            format!("delete from paxosctl_register where key = {key}")
-        }
+        // A transaction that changes no row waits for no synchronous standby, so a deletion first writes its row.
+        Action::Write(None) | Action::Delete => format!(
+            "insert into paxosctl_register values ({key}, 'null') \
+             on conflict (key) do update set value = excluded.value; \
+             delete from paxosctl_register where key = {key}"
+        ),
         Action::Cas { from, to } => match (from, to) {
             (Some(from), Some(to)) => format!(
                 "update paxosctl_register set value = {} where key = {key} and value = {}",
@@ -304,7 +307,9 @@ fn statements(key: &str, action: &Action) -> String {
             literal(element)
         ),
         Action::Remove(element) => format!(
-            "delete from paxosctl_set where key = {key} and value = {}",
+            "insert into paxosctl_set values ({key}, {0}) \
+             on conflict (key, value) do update set value = excluded.value; \
+             delete from paxosctl_set where key = {key} and value = {0}",
             literal(element)
         ),
         Action::Elements => format!("select value from paxosctl_set where key = {key}"),

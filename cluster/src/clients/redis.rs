@@ -42,6 +42,10 @@ const SENTINEL_PASSWORD_ENV: &str = "PAXOSCTL_SENTINEL_PASSWORD";
 const CAS_SCRIPT: &str = "if (redis.call('GET', KEYS[1]) or '') ~= ARGV[1] then return 0 end \
                    if ARGV[2] == '' then redis.call('DEL', KEYS[1]) \
                    else redis.call('SET', KEYS[1], ARGV[2]) end return 1";
+/// `WAIT` returns at once after a command that changed nothing, so these deletions first write what they delete.
+const DELETE_SCRIPT: &str = "redis.call('SET', KEYS[1], '') return redis.call('DEL', KEYS[1])";
+const REMOVE_SCRIPT: &str =
+    "redis.call('SADD', KEYS[1], ARGV[1]) return redis.call('SREM', KEYS[1], ARGV[1])";
 /// A lock is an expiring key that holds its owner. A second key counts fencing tokens.
 const ACQUIRE_SCRIPT: &str = "if redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) \
                        then return redis.call('INCR', KEYS[2]) end return 0";
@@ -240,6 +244,10 @@ impl Protocol for Redis {
                 let set = ["SET", key, &encode_value(value)];
                 self.write(wire, &set).await.map(|_| None)
             }
+            Action::Write(None) | Action::Delete if self.wait > 0 => self
+                .write(wire, &["EVAL", DELETE_SCRIPT, "1", key])
+                .await
+                .map(|_| None),
             Action::Write(None) | Action::Delete => {
                 self.write(wire, &["DEL", key]).await.map(|_| None)
             }
@@ -255,6 +263,10 @@ impl Protocol for Redis {
             Action::Add(element) => {
                 let add = ["SADD", key, &encode_value(element)];
                 self.write(wire, &add).await.map(|_| None)
+            }
+            Action::Remove(element) if self.wait > 0 => {
+                let remove = ["EVAL", REMOVE_SCRIPT, "1", key, &encode_value(element)];
+                self.write(wire, &remove).await.map(|_| None)
             }
             Action::Remove(element) => {
                 let remove = ["SREM", key, &encode_value(element)];
