@@ -34,6 +34,33 @@ fn etcd_is_maintained_while_a_member_is_replaced() {
     assert!(report.contains("digests of 3 replicas"), "{report}");
 }
 
+#[apply(slow!)]
+fn an_action_runs_on_a_wiped_server() {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "plan.yaml",
+        r#"version: 1
+system:
+  servers: {start: "redis-server --bind {ip} --protected-mode no --appendonly yes --appendfsync always", ready: {tcp: 6379}}
+  clients: {speaks: redis}
+  workloads: [set]
+  do: {restore: "touch restored"}
+cluster: {servers: 1}
+traffic: [{at: 0s, for: 1s, load: {clients: 1, rate: 20/s}}]
+faults: [{at: 300ms, wipe: s1}, {at: 400ms, do: {restore: s1}}, {at: 500ms, restart: s1}]
+"#,
+    );
+    let run = workdir.run(&["run", "plan.yaml", "--out", "run", "--no-shrink"]);
+    // The data is lost, because the action is no real restore. So the run keeps the server's directory.
+    run.expect_code(1);
+    assert!(
+        workdir.path().join("run/nodes/s1/data/restored").exists(),
+        "{}",
+        run.stdout
+    );
+}
+
 #[apply(costly!)]
 fn a_redis_slot_moves_to_another_shard() {
     require(&[Need::Hosts, Need::Program("redis-server")]);

@@ -180,7 +180,8 @@ impl ExternalBackend {
             .chain(sidecars)
             .find(|it| it.name == node);
         let server = server.ok_or_else(|| StartError::Description(format!("no server {node}")))?;
-        if retries {
+        // Damage to a disk ends the host, and a restore must be able to follow it.
+        if retries || server.sandbox.host.is_lost() {
             server.renew_host(map, &self.network)?;
         }
         let exec = server.exec(command, map, ACTION_TIMEOUT)?;
