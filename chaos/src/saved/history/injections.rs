@@ -160,7 +160,16 @@ pub fn injections(actions: &[ActionLine]) -> Vec<Injection<'_>> {
     }
     // A heal without a break is not an injection: there was nothing to observe.
     injections.retain(|injection| !injection.breaks.is_empty());
-    let starts = starts(actions);
+    let starts = index_changes(actions, |change| match change {
+        NodeChange::Started { node, .. } => Some(node),
+        _ => None,
+    });
+    let pause_ends = index_changes(actions, |change| match change {
+        NodeChange::Resumed { node }
+        | NodeChange::Exited { node, .. }
+        | NodeChange::Started { node, .. } => Some(node),
+        _ => None,
+    });
     for injection in &mut injections {
         if injection.heals.is_empty() {
             let begun_us = injection.begun_us();
@@ -177,7 +186,7 @@ pub fn injections(actions: &[ActionLine]) -> Vec<Injection<'_>> {
             });
             injection.heals = if second.is_empty() { first } else { second };
         }
-        let (mut restarts, is_complete) = restarts(injection, actions, &starts);
+        let (mut restarts, is_complete) = restarts(injection, actions, &starts, &pause_ends);
         if !is_complete {
             restarts.append(&mut injection.heals);
         }
@@ -187,29 +196,32 @@ pub fn injections(actions: &[ActionLine]) -> Vec<Injection<'_>> {
     injections
 }
 
-/// For each node, the indexes of the actions that started it, each with the latest `at_us` of these actions so far. Actions are
+/// For each node, the indexes of the actions that changed it in some way, each with the latest `at_us` of these actions so far. Actions are
 /// recorded as they finish, so `at_us` itself need not ascend.
-type Starts<'a> = BTreeMap<&'a str, Vec<(usize, u64)>>;
+type ChangeIndex<'a> = BTreeMap<&'a str, Vec<(usize, u64)>>;
 
-fn starts(actions: &[ActionLine]) -> Starts<'_> {
-    let mut starts = Starts::new();
+/// `changed_node` selects the changes, and gives their nodes.
+fn index_changes(
+    actions: &[ActionLine],
+    changed_node: fn(&NodeChange) -> Option<&String>,
+) -> ChangeIndex<'_> {
+    let mut changes = ChangeIndex::new();
     for (index, line) in actions.iter().enumerate() {
-        for change in &line.changes {
-            if let NodeChange::Started { node, .. } = change {
-                let own = starts.entry(node).or_default();
-                own.push((index, own.last().map_or(0, |last| last.1).max(line.at_us)));
-            }
+        for node in line.changes.iter().filter_map(changed_node) {
+            let own = changes.entry(node).or_default();
+            own.push((index, own.last().map_or(0, |last| last.1).max(line.at_us)));
         }
     }
-    starts
+    changes
 }
 
-/// The actions of other faults that restarted the nodes which an injection terminated or paused, before its heal did,
-/// and whether they ended the injection. They do not if it also installed rules, which outlast a restart.
+/// The actions of other faults that restarted the nodes which an injection terminated, or ended its pauses, before its
+/// heal did, and whether they ended the injection. They do not if it also installed rules, which outlast a restart.
 fn restarts<'a>(
     injection: &Injection,
     actions: &'a [ActionLine],
-    starts: &Starts,
+    starts: &ChangeIndex,
+    pause_ends: &ChangeIndex,
 ) -> (Vec<&'a ActionLine>, bool) {
     let heal_us = injection.heals.iter().map(|line| line.at_us).min();
     let mut restarts: Vec<&ActionLine> = Vec::new();
@@ -221,11 +233,13 @@ fn restarts<'a>(
             return (Vec::new(), false);
         }
         for change in &line.changes {
-            let (NodeChange::Exited { node, .. } | NodeChange::Paused { node }) = change else {
-                continue;
+            let (node, ends) = match change {
+                NodeChange::Exited { node, .. } => (node, starts),
+                NodeChange::Paused { node } => (node, pause_ends),
+                _ => continue,
             };
             let next_start = |node: &str| {
-                let own = starts.get(node)?;
+                let own = ends.get(node)?;
                 let first = own.partition_point(|&(_, latest_us)| latest_us < line.at_us);
                 // A node can start again while the others of its action still shut down.
                 own[first..].iter().map(|&(index, _)| index).find(|&index| {
@@ -260,6 +274,7 @@ mod tests {
             NodeChange::Exited { node, .. } => (Action::Kill { nodes: vec![] }, node),
             NodeChange::Paused { node } => (Action::Pause { nodes: vec![] }, node),
             NodeChange::Started { node, .. } => (Action::Start { nodes: vec![] }, node),
+            NodeChange::Resumed { node } => (Action::Resume { nodes: vec![] }, node),
             other => unreachable!("{other:?}"),
         };
         ActionLine {
@@ -340,6 +355,36 @@ mod tests {
         assert!(first.heals_itself() && !first.is_healed_by_others());
         let too_late = [kill(10, "s1"), own_heal(), start("f2", 90, "s1")];
         assert_eq!(healed_us(&too_late), Some(81));
+    }
+
+    #[test]
+    fn a_stop_or_a_kill_ends_a_pause() {
+        let node = || "s1".to_owned();
+        let pause = line(
+            "f1",
+            10,
+            FaultStep::Break,
+            NodeChange::Paused { node: node() },
+        );
+        let exit = NodeChange::Exited {
+            node: node(),
+            status: String::new(),
+        };
+        for end in [NodeChange::Resumed { node: node() }, exit] {
+            let actions = [
+                pause.clone(),
+                line("f2", 20, FaultStep::Break, end),
+                start("f2", 50, "s1"),
+            ];
+            assert_eq!(healed_us(&actions), Some(21));
+        }
+        let resume = line(
+            "f2",
+            20,
+            FaultStep::Heal,
+            NodeChange::Resumed { node: node() },
+        );
+        assert_eq!(healed_us(&[kill(10, "s1/side"), resume]), None);
     }
 
     #[test]
