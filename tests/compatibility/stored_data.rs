@@ -6,6 +6,7 @@ mod release_49266763;
 mod release_522dd801;
 mod release_819984cc;
 mod release_b47d6d88;
+mod release_eac2ccc2;
 mod release_fa6e9626;
 mod round_trip;
 mod simulation;

@@ -16,7 +16,7 @@ const COMMIT: &str = "1879b1c5";
 const MADE_IN: &str = "/tmp/1879b1c5";
 
 /// Each run in `runs/`, with the exit code of `check`, and YAML that only a reader which decodes its plan can produce.
-const RUNS: [(&str, i32, &[&str]); 11] = [
+pub(super) const RUNS: [(&str, i32, &[&str]); 11] = [
     ("assertions", 1, &[]),
     ("kafka", 4, &["consumers: subscribe, aborts: 20%"]),
     (
@@ -70,8 +70,12 @@ fn read(workdir: &Workdir, file: &str) -> String {
 
 #[apply(fast!)]
 fn runs_keep_their_verdicts_and_settings() {
-    let workdir = unpack_release(COMMIT);
-    for (run, code, settings) in RUNS {
+    assert_runs_are_unchanged(COMMIT, &RUNS);
+}
+
+pub(super) fn assert_runs_are_unchanged(commit: &str, runs: &[(&str, i32, &[&str])]) {
+    let workdir = unpack_release(commit);
+    for &(run, code, settings) in runs {
         let dir = format!("runs/{run}");
         let saved = stored_json(&workdir, &format!("{dir}/result.json"));
         for (command, code) in [("report", 0), ("check", code)] {
@@ -90,7 +94,11 @@ fn runs_keep_their_verdicts_and_settings() {
 
 #[apply(fast!)]
 fn encoded_records_reach_their_checks() {
-    let workdir = unpack_release(COMMIT);
+    assert_records_reach_their_checks(COMMIT);
+}
+
+pub(super) fn assert_records_reach_their_checks(commit: &str) {
+    let workdir = unpack_release(commit);
     for (run, code, records) in [
         ("runs/assertions", 1, &["one leader per term"][..]),
         ("runs/unread", 4, &["lacks a required field"]),
@@ -109,7 +117,11 @@ fn encoded_records_reach_their_checks() {
 
 #[apply(fast!)]
 fn manual_faults_are_exported_as_before() {
-    let workdir = unpack_release(COMMIT);
+    assert_same_exports(COMMIT);
+}
+
+pub(super) fn assert_same_exports(commit: &str) {
+    let workdir = unpack_release(commit);
     let faults = |plan: &str| plan.split_once("\nfaults:\n").expect("faults").1.to_owned();
     for cluster in ["old", "kv"] {
         let export = ["plan", "export", "--cluster", cluster, "-o", "again.yaml"];
@@ -132,8 +144,12 @@ fn a_chat_with_manual_faults_resumes() {
 
 #[apply(fast!)]
 fn an_external_cluster_keeps_its_data() {
+    assert_external_data_is_kept(COMMIT);
+}
+
+pub(super) fn assert_external_data_is_kept(commit: &str) {
     require(&[Need::Disks, Need::Python]);
-    let workdir = unpack_release(COMMIT);
+    let workdir = unpack_release(commit);
     let up = "up triggers-system.yaml -d --name kv --disk breakable";
     workdir.run(&Vec::from_iter(up.split(' '))).expect_code(0);
     let log = workdir.run(&["exec", "--cluster", "kv", "s1", "--", "cat", "store.wal"]);
