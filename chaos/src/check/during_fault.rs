@@ -8,7 +8,7 @@ use crate::saved::result::{CheckResult, ReasonCode, Violation};
 
 /// Calls `happened` for every request made while one of the `faults` faults was certainly in force, to see whether a
 /// forbidden outcome occurred before the heal began. Requests already in flight when the fault took effect are exempt.
-/// `describe` turns such an outcome into a violation. A fault without any request is inconclusive.
+/// `describe` turns such an outcome into a violation. A fault without an effect, or without any request, is inconclusive.
 ///
 /// `predicate` says what happened to the violating requests. `invoked_us` holds the invocation times; the callbacks receive indexes into it.
 pub(crate) fn check<T>(
@@ -28,8 +28,14 @@ pub(crate) fn check<T>(
         (invoked_us[index], invoked_us[index])
     });
     for fault in faults {
-        let mut tried_here = 0;
+        let (mut tried_here, mut is_ineffective) = (0, false);
         for injection in base.injections.iter().filter(|f| f.fault == fault) {
+            if injection.changed_nothing() {
+                let reason = format!("{} had no effect", injection.describe());
+                findings.undecided(ReasonCode::FaultIneffective, reason);
+                is_ineffective = true;
+                continue;
+            }
             let from_us = injection.in_force_us();
             let to_us = injection.heal_started_us().unwrap_or(u64::MAX);
             let mut during = requests
@@ -43,7 +49,7 @@ pub(crate) fn check<T>(
                 }
             }
         }
-        if tried_here == 0 {
+        if tried_here == 0 && !is_ineffective {
             findings.undecided(
                 ReasonCode::NoTrafficAtFault,
                 format!("nothing was {} during {fault}", base.request_verb),

@@ -85,6 +85,13 @@ impl Injection<'_> {
         self.breaks.iter().any(is_attempt)
     }
 
+    /// Whether every target was found in a state that the fault could not change, as in a pause of a node that is down.
+    pub(crate) fn changed_nothing(&self) -> bool {
+        let is_noop = |change: &NodeChange| matches!(change, NodeChange::Nothing { .. });
+        (self.breaks.iter())
+            .all(|line| !line.changes.is_empty() && line.changes.iter().all(is_noop))
+    }
+
     /// Whether the fault may have been in effect at this time.
     pub fn active_at(&self, at_us: u64) -> bool {
         self.was_attempted()
@@ -160,14 +167,14 @@ pub fn injections(actions: &[ActionLine]) -> Vec<Injection<'_>> {
     }
     // A heal without a break is not an injection: there was nothing to observe.
     injections.retain(|injection| !injection.breaks.is_empty());
-    let starts = index_changes(actions, |change| match change {
+    let starts = index_changes(actions, |_, change| match change {
         NodeChange::Started { node, .. } => Some(node),
         _ => None,
     });
-    let pause_ends = index_changes(actions, |change| match change {
-        NodeChange::Resumed { node }
-        | NodeChange::Exited { node, .. }
-        | NodeChange::Started { node, .. } => Some(node),
+    // A paused node that is killed stays out of service until it starts.
+    let pause_ends = index_changes(actions, |step, change| match change {
+        NodeChange::Resumed { node } if step == FaultStep::Break => Some(node),
+        NodeChange::Started { node, .. } => Some(node),
         _ => None,
     });
     for injection in &mut injections {
@@ -203,11 +210,15 @@ type ChangeIndex<'a> = BTreeMap<&'a str, Vec<(usize, u64)>>;
 /// `changed_node` selects the changes, and gives their nodes.
 fn index_changes(
     actions: &[ActionLine],
-    changed_node: fn(&NodeChange) -> Option<&String>,
+    changed_node: fn(FaultStep, &NodeChange) -> Option<&String>,
 ) -> ChangeIndex<'_> {
     let mut changes = ChangeIndex::new();
     for (index, line) in actions.iter().enumerate() {
-        for node in line.changes.iter().filter_map(changed_node) {
+        for node in line
+            .changes
+            .iter()
+            .filter_map(|change| changed_node(line.step, change))
+        {
             let own = changes.entry(node).or_default();
             own.push((index, own.last().map_or(0, |last| last.1).max(line.at_us)));
         }
@@ -358,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stop_or_a_kill_ends_a_pause() {
+    fn a_pause_lasts_until_its_node_runs_again() {
         let node = || "s1".to_owned();
         let pause = line(
             "f1",
@@ -370,13 +381,13 @@ mod tests {
             node: node(),
             status: String::new(),
         };
-        for end in [NodeChange::Resumed { node: node() }, exit] {
+        for (end, healed) in [(NodeChange::Resumed { node: node() }, 21), (exit, 51)] {
             let actions = [
                 pause.clone(),
                 line("f2", 20, FaultStep::Break, end),
                 start("f2", 50, "s1"),
             ];
-            assert_eq!(healed_us(&actions), Some(21));
+            assert_eq!(healed_us(&actions), Some(healed));
         }
         let resume = line(
             "f2",

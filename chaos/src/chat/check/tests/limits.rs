@@ -7,7 +7,9 @@ use paxosctl_node::event::Event;
 
 use crate::chat::check::support::*;
 use crate::fault::{FaultSpec, Partition};
+use crate::saved::history::{FaultStep, Line};
 use crate::saved::result::RunResult;
+use crate::under_test::NodeChange;
 
 fn acked_at(story: &mut TestHistory, wanted: u64, at: u64) {
     story.edit(|_, at_us, event| {
@@ -267,6 +269,19 @@ fn no_ack_during_covers_messages_sent_in_the_fault() {
     let mut story = during(true);
     acked_at(&mut story, 2, 400_000);
     assert_passes(&story.check());
+}
+
+#[test]
+fn no_ack_during_a_fault_without_effect_accuses_nobody() {
+    let mut story = during(true);
+    for line in &mut story.lines {
+        if let Line::Action(action) = line
+            && action.step == FaultStep::Break
+        {
+            action.changes = vec![NodeChange::noop("s3", "it was down")];
+        }
+    }
+    assert_inconclusive(&story.check(), &["no-ack-during", "faults-bit"]);
 }
 
 #[test]
