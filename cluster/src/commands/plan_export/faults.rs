@@ -34,7 +34,7 @@ pub(super) fn from_records(
     records: &[FaultRecord],
     names: &mut ServerRenames,
 ) -> Vec<ExportedFault> {
-    let (mut faults, mut removed) = (Vec::new(), Vec::new());
+    let mut faults = Vec::new();
     for (index, record) in records.iter().enumerate() {
         let FaultRecord::Break {
             at_us,
@@ -66,15 +66,11 @@ pub(super) fn from_records(
             }
             if *change == MembersChange::Add {
                 names.assign(server);
-                removed.retain(|gone| *gone != server);
-            } else if *change == MembersChange::Remove {
-                removed.push(server);
             }
         }
-        // A removal is recorded at its start, and its server runs until it ends. A plan cannot target that server.
+        // A server also runs while it is being removed, or after a failed addition. A plan cannot target it then.
         let is_member = |node: &&String| {
-            matches!(effect, FaultEffect::Members(MembersChange::Remove))
-                || !removed.iter().any(|gone| *gone == name::server_of(node))
+            matches!(effect, FaultEffect::Members(MembersChange::Remove)) || names.is_in_plan(node)
         };
         let later = &records[index + 1..];
         let done = |ends_us, item| ExportedFault {
@@ -158,10 +154,13 @@ pub(super) fn from_records(
             FaultEffect::Links(_) | FaultEffect::Modes if changes.iter().any(sets_links) => {
                 let heal = later.iter().find(|record| is_healed(record, ""));
                 let ends = heal.map(FaultRecord::at_us);
-                faults.push(ExportedFault {
-                    clients: client_names(resolved),
-                    ..done(ends, links_item(raw, resolved, names))
-                });
+                let targets = Vec::from_iter(resolved.iter().filter(is_member).cloned());
+                if !targets.is_empty() {
+                    faults.push(ExportedFault {
+                        clients: client_names(&targets),
+                        ..done(ends, links_item(raw, &targets, names))
+                    });
+                }
             }
             FaultEffect::Links(_) | FaultEffect::Modes => {}
         }
@@ -196,7 +195,10 @@ fn links_item(raw: &RawFault, resolved: &[String], names: &ServerRenames) -> Str
         let mut text = text
             .split(|c: char| c.is_whitespace() || c == '|' || c == ',')
             .filter(|token| !token.is_empty());
-        if text.all(|token| token == "rest" || is_own_node(token) && names.node(token) == token) {
+        if text.all(|token| {
+            token == "rest"
+                || is_own_node(token) && names.is_in_plan(token) && names.node(token) == token
+        }) {
             return raw.yaml(std::slice::from_ref(&raw.on));
         }
         let cut = RawFault {

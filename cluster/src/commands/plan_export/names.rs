@@ -47,6 +47,15 @@ impl ServerRenames {
         self.current.insert(server.to_owned(), name);
     }
 
+    /// Whether the plan can name a node, or both ends of a link, at this point.
+    pub fn is_in_plan(&self, target: &str) -> bool {
+        if let Some((from, to)) = name::parse_link(target) {
+            return self.is_in_plan(&from) && self.is_in_plan(&to);
+        }
+        let server = name::server_of(target);
+        server.parse::<ServerId>().is_err() || self.present.contains(server)
+    }
+
     /// Number of servers in the plan so far.
     pub fn count(&self) -> u16 {
         self.assigned

@@ -348,6 +348,30 @@ mod tests {
         }
     }
 
+    #[test]
+    fn server_that_never_joined_is_left_out() {
+        let records = [
+            break_record(100, "add", "s4", "s4", Vec::new()),
+            break_record(
+                200,
+                "kill",
+                "s1,s4",
+                "s1 s4",
+                vec![exited("s1"), exited("s4")],
+            ),
+            break_record(300, "drop", "s2->s4", "s2->s4", vec![links()]),
+            break_record(
+                400,
+                "partition",
+                "s2,s4 | s3",
+                "s2->s3 s3->s2 s4->s3 s3->s4",
+                vec![links()],
+            ),
+        ];
+        let (_, plan) = exported(&records, &[]);
+        assert_eq!(plan.faults.len(), 2);
+    }
+
     fn exported(records: &[FaultRecord], messages: &[ChatMessage]) -> (Vec<String>, Plan) {
         let mut names = ServerRenames::initial(&beginning());
         let faults =
