@@ -35,14 +35,17 @@ fn etcd_is_maintained_while_a_member_is_replaced() {
 }
 
 #[apply(slow!)]
-fn an_action_runs_on_a_wiped_server() {
+fn an_action_restores_a_wiped_server_in_place_of_prepare() {
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();
     workdir.write_file(
         "plan.yaml",
         r#"version: 1
 system:
-  servers: {start: "redis-server --bind {ip} --protected-mode no --appendonly yes --appendfsync always", ready: {tcp: 6379}}
+  servers:
+    prepare: "rm -f restored"
+    start: "redis-server --bind {ip} --protected-mode no --appendonly yes --appendfsync always"
+    ready: {tcp: 6379}
   clients: {speaks: redis}
   workloads: [set]
   do: {restore: "touch restored"}

@@ -184,6 +184,7 @@ impl ExternalBackend {
         if retries || server.sandbox.host.is_lost() {
             server.renew_host(map, &self.network)?;
         }
+        server.mark_acted_on();
         let exec = server.exec(command, map, ACTION_TIMEOUT)?;
         Ok(RunningCommand::new(exec, node, &server.sandbox, false))
     }

@@ -66,6 +66,8 @@ pub struct Server {
     /// Number of completed `prepare` commands, and the one that is running.
     prepared: usize,
     preparing: Option<Exec>,
+    /// Whether an operator action ran on the wiped directory, and may have restored it.
+    may_be_restored: bool,
     /// Number of starts on the current data.
     pub starts: u64,
     pub(super) http_requests: HttpRequests,
@@ -143,6 +145,7 @@ impl Server {
             programs: Vec::new(),
             prepared: 0,
             preparing: None,
+            may_be_restored: false,
             starts: 0,
             http_requests: HttpRequests::default(),
             has_earlier_data: false,
@@ -167,6 +170,11 @@ impl Server {
     /// # Errors
     /// A step failed.
     pub fn prepare(&mut self, map: &NodeMap) -> Result<bool, StartError> {
+        if std::mem::take(&mut self.may_be_restored)
+            && fs::read_dir(map.data(&self.name)).is_ok_and(|mut files| files.next().is_some())
+        {
+            self.prepared = self.spec.prepare.len();
+        }
         if let Some(exec) = &mut self.preparing {
             let Some(done) = exec.try_wait(&mut self.sandbox) else {
                 return Ok(false);
@@ -198,6 +206,12 @@ impl Server {
     pub fn mark_wiped(&mut self) {
         self.prepared = 0;
         self.starts = 0;
+        self.may_be_restored = false;
+    }
+
+    /// Records that an operator action runs on the server. If it fills a wiped directory, `prepare` is skipped.
+    pub fn mark_acted_on(&mut self) {
+        self.may_be_restored = self.starts == 0 && !self.started_at.is_zero();
     }
 
     /// Records that the directory has an earlier run's data, so that the server starts as after a restart.
