@@ -5,6 +5,7 @@
 //! ignored, unless it ends in a word of prose. The text after the value is a free-form error, which may span several
 //! lines. All other lines are ignored, including those of the nemesis.
 
+use std::borrow::Cow;
 use std::io::BufRead;
 
 use super::ImportError;
@@ -37,9 +38,10 @@ pub(crate) fn for_each_event(
             break;
         }
         let text = String::from_utf8_lossy(&bytes);
-        let Some(fields) = parse_fields(&text) else {
+        let Some(mut fields) = parse_fields(&text) else {
             continue;
         };
+        fields.is_utf8 = matches!(text, Cow::Borrowed(_));
         // If operations have a log prefix, a line without one continues an error message.
         let is_bare = fields.prefix.trim().is_empty();
         if *first_is_bare.get_or_insert(is_bare) || !is_bare {
@@ -71,6 +73,8 @@ pub(crate) struct LogFields<'a> {
     function: &'a str,
     /// The value and the rest of the line.
     pub rest: &'a str,
+    /// If not, the line's invalid bytes have become U+FFFD.
+    is_utf8: bool,
 }
 
 impl LogFields<'_> {
@@ -100,7 +104,8 @@ fn parse_fields(line: &str) -> Option<LogFields<'_>> {
                 process,
                 kind,
                 function,
-                rest: value,
+                rest: value.trim_start(),
+                is_utf8: true,
             });
         }
         (before, rest) = (process, after);
@@ -143,6 +148,15 @@ fn event(line: u64, fields: &LogFields) -> Result<Event, ImportError> {
         }
     };
     let error = String::from_utf8_lossy(reader.unread());
+    // Replacement would make different values equal. It does no harm in the log prefix or the error.
+    let replaced = |text: &str| text.matches(char::REPLACEMENT_CHARACTER).count();
+    if !fields.is_utf8 && value != Value::Nil && replaced(fields.rest) > replaced(&error) {
+        return Err(ImportError::new(
+            line,
+            "the value of this operation is not UTF-8",
+            "convert the file, as in: iconv -f WINDOWS-1252 -t UTF-8",
+        ));
+    }
     let error = error.trim();
     Ok(Event {
         line,
@@ -193,6 +207,7 @@ mod tests {
             "INFO [2026-09-27 10:00:02,000] jepsen worker 0 - jepsen.print 4\t:invoke\t:cas\t[1 3]",
             "2026-09-27 10:00:02,000{GMT}\tINFO\t[jepsen worker 0] j.print: 4\t:invoke\t\"cas\"\t[1 3]",
             "INFO 4 :invoke :cas [1 3]",
+            "4\u{a0}:invoke\u{a0}:cas\u{a0} [1 3]",
             "client-7 | 4 :invoke :cas [1 3]",
         ] {
             assert_eq!(parsed(line), cas, "{line}");
@@ -202,6 +217,14 @@ mod tests {
         assert_eq!(kind, EventType::Fail);
         assert_eq!(value.to_string(), "[1 2]");
         assert_eq!(error, Some(Value::text(":timed-out")));
+    }
+
+    #[test]
+    fn a_value_must_be_utf8() {
+        let reads = |bytes: &[u8]| read(bytes, &mut |_| Ok(())).is_ok();
+        assert!(!reads(b"0 :ok :read \"\xe8\"\n"));
+        assert!(reads(b"\xe8 - 0 :fail :write 3 \xe8\n"));
+        assert!(reads("0 :ok :read \"\u{fffd}\"\n".as_bytes()));
     }
 
     #[test]
