@@ -1,4 +1,4 @@
-//! What a run leaves behind: its [`history`], the facts that a backend adds to it ([`record`]), and its [`result`].
+//! The artifacts of a run: its [`history`], the facts that a backend adds to it ([`record`]), and its [`result`].
 //!
 //! Each type is written as it is declared. The `upgrade` modules convert the forms of earlier releases when a file is read.
 

@@ -335,6 +335,10 @@ impl NodeChange {
         }
     }
 
+    pub(crate) fn is_noop(&self) -> bool {
+        matches!(self, NodeChange::Nothing { .. })
+    }
+
     /// The no-op for a node that does not exist.
     pub fn never_started(node: &str) -> NodeChange {
         NodeChange::noop(node, "it was never started")

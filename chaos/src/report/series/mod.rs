@@ -122,7 +122,7 @@ impl FailedRun {
         (self.verdict, &self.why) == (other.verdict, &other.why) && is_same
     }
 
-    /// What went wrong, one sentence for each violated check. A shard of an earlier release has only a reason.
+    /// A one-sentence summary of each violated check. A shard of an earlier release has only a reason.
     fn findings(&self) -> Vec<String> {
         match &self.damage[..] {
             [] => vec![sanitize(self.reason.as_ref().unwrap_or(&self.why))],

@@ -167,8 +167,7 @@ impl Run<'_> {
     }
 
     fn finish_job(&mut self, job: Job, at_us: u64, outcome: (Vec<NodeChange>, Option<String>)) {
-        let is_noop = |change: &NodeChange| matches!(change, NodeChange::Nothing { .. });
-        if !(job.is_optional && outcome.0.iter().all(is_noop)) {
+        if !(job.is_optional && outcome.0.iter().all(NodeChange::is_noop)) {
             let nodes = job.action.nodes().unwrap_or_default().to_vec();
             self.acted_at = Some(self.backend.now());
             self.record(self.line(&job.cause, at_us, nodes, job.action, outcome));
@@ -201,7 +200,7 @@ impl Run<'_> {
                     Vec::from_iter(action.pending_nodes().map(|node| still_stopping(node)));
                 let mut changes = action.finish(self.backend);
                 if job.stage() == Stage::Shutdown {
-                    changes.retain(|change| !matches!(change, NodeChange::Nothing { .. }));
+                    changes.retain(|change| !change.is_noop());
                     changes.extend(stopping);
                 }
                 job.next = None;

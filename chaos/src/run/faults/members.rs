@@ -40,13 +40,12 @@ impl Run<'_> {
             Some(reason) => (vec![NodeChange::noop(&server, reason)], None),
             None => self.execute(&action),
         };
-        let is_noop = |change: &NodeChange| matches!(change, NodeChange::Nothing { .. });
         let is_done = |change: &NodeChange| {
             matches!(change, NodeChange::Joined { .. } | NodeChange::Left { .. })
         };
         let is_over = changes
             .iter()
-            .any(|change| is_noop(change) || is_done(change));
+            .any(|change| change.is_noop() || is_done(change));
         let is_begun = error.is_none() && !is_over;
         let resolved = vec![server.clone()];
         let line = self.line(cause, at_us, resolved, action, (changes, error));

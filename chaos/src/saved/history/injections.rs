@@ -87,9 +87,8 @@ impl Injection<'_> {
 
     /// Whether every target was found in a state that the fault could not change, as in a pause of a node that is down.
     pub(crate) fn changed_nothing(&self) -> bool {
-        let is_noop = |change: &NodeChange| matches!(change, NodeChange::Nothing { .. });
         (self.breaks.iter())
-            .all(|line| !line.changes.is_empty() && line.changes.iter().all(is_noop))
+            .all(|line| !line.changes.is_empty() && line.changes.iter().all(NodeChange::is_noop))
     }
 
     /// Whether the fault may have been in effect at this time.

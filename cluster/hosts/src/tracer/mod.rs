@@ -51,7 +51,7 @@ use vdso::VdsoPatch;
 pub struct ClockSetting {
     /// Offset from the machine's clock at the time of setting, in microseconds. Negative means behind.
     pub ahead_us: i64,
-    /// How fast it runs from now on.
+    /// The clock rate from now on.
     pub rate: ClockRate,
 }
 

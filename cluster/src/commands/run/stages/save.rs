@@ -1,4 +1,4 @@
-//! The fourth stage of a run: saves its result and its code coverage, and removes the data that nobody needs.
+//! The fourth stage of a run: saves its result and its code coverage, and removes unneeded server data.
 
 use std::fs;
 use std::io::ErrorKind;

@@ -25,7 +25,7 @@ pub(super) enum Executor {
     Supervisor(Box<Job>),
 }
 
-/// What an execution passes to the later stages, besides the files in the run's directory.
+/// The output of an execution for the later stages, besides the files in the run's directory.
 #[derive(Default)]
 pub(in crate::commands::run) struct Executed {
     /// The reason that there is no history to check.
