@@ -14,6 +14,7 @@ mod digest_output;
 mod disks;
 mod events;
 mod exec;
+mod exits;
 mod failpoints;
 mod file_operations;
 mod final_polls;
@@ -84,7 +85,7 @@ use std::time::Duration;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::record::{
-    Circumstances, Fact, Record, RollCall, ShutdownCrash, SidecarState,
+    Circumstances, Fact, Record, RollCall, SidecarState,
 };
 use paxosctl_engine::under_test::{Backend, HostFaultTables, JobTable, Observation, Readiness};
 use paxosctl_engine::workload::{Model, SharedKeys};
@@ -246,44 +247,8 @@ impl ExternalBackend {
 
     /// Collects all pending events and advances the clients.
     fn pump(&mut self) {
-        self.poll_disks();
-        for index in 0..self.servers.len() {
-            for ended in self.servers[index].pump(&self.map) {
-                // The disk error that ended the process may have struck since the disks were polled.
-                self.poll_disks();
-                if let Some(fell) = self.expected_crash(index, &ended) {
-                    // That covers the server's other processes.
-                    self.inbox.push(fell);
-                    break;
-                }
-                if self.restart_if_allowed(index, &ended) {
-                    continue;
-                }
-                self.inbox.push(Observation::Died {
-                    last_lines: ended.last_lines,
-                    node: ended.node,
-                    status: ended.status.to_string(),
-                });
-            }
-        }
-        for index in 0..self.servers.len() {
-            if !self.servers[index].shutdown_crashes.is_empty() && self.has_disk_error(index) {
-                self.servers[index].shutdown_crashes.clear();
-            }
-        }
+        self.collect_exits();
         let at_us = self.now_us();
-        for exit in self
-            .servers
-            .iter_mut()
-            .flat_map(|it| it.shutdown_crashes.drain(..))
-        {
-            self.circumstances.shutdown_crashes.push(ShutdownCrash {
-                at_us,
-                node: exit.node,
-                status: exit.status.to_string(),
-                last_lines: exit.last_lines,
-            });
-        }
         for service in &mut self.sidecars {
             let had_exited = service.has_exited();
             // A sidecar's own log shows why it fails, and the clients show whether that matters.
