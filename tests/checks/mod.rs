@@ -1,6 +1,7 @@
 //! Workloads and their checkers, on real servers and on saved histories.
 
 mod availability;
+mod closing_phase;
 mod deletes;
 mod exported_runs;
 mod imported_histories;

@@ -89,19 +89,22 @@ impl Starvation<'_> {
         CpuWait::total(self.waits, 0, self.base.record.end_us)
     }
 
-    fn has_silent_servers(&self) -> bool {
-        let mut roll_call = self.base.circumstances.roll_call.iter();
-        roll_call.any(|it| !it.shortfalls(&self.base.connectivity.layout).is_empty())
-    }
-
     /// The loss of time that explains every violation of a check.
     fn excuse(&self, check: &CheckResult) -> Option<CpuWait> {
         let (spec, record) = (check.spec(), self.base.record);
         let limit = time_limit(spec, self.base.plan, Duration::from_micros(record.end_us));
         let limit = limit.filter(|_| check.outcome == Outcome::Violated)?;
+        let is_of_closing_phase = |check: &CheckResult| {
+            let mut times_us = check
+                .violations
+                .iter()
+                .filter_map(|violation| violation.at_us);
+            let ready_us = record.phase(Phase::Converged);
+            times_us.any(|at_us| ready_us.is_some_and(|it| it < at_us) && at_us < record.end_us)
+        };
         match spec.timing {
-            // The roll call has a period of its own, and excuses that itself.
-            Timing::Readiness if self.has_silent_servers() => None,
+            // The closing phase has periods of its own, and excuses those itself.
+            Timing::Readiness if is_of_closing_phase(check) => None,
             Timing::Readiness => {
                 let phases = [Phase::Converged, Phase::FinalReads];
                 self.after_healing(limit, phases.into_iter().find_map(|it| record.phase(it)))

@@ -60,9 +60,9 @@ pub fn obstacle(plan: &Plan) -> Option<&'static str> {
     }
 }
 
-/// Whether each server must answer a roll call after the run, if it did before.
-pub fn has_roll_call(plan: &Plan) -> bool {
-    !plan.traffic.is_empty() && plan.workload != Model::Mutex && !plan.expect.omits("settled")
+/// Whether the services that worked in the run must work after it.
+pub fn has_closing_phase(plan: &Plan) -> bool {
+    !plan.traffic.is_empty() && !plan.expect.omits("settled")
 }
 
 /// The interval between two operations, with which the probe visits each of its `targets` within the resolution.
@@ -247,6 +247,25 @@ impl ProbeOps {
             key,
             value,
         })
+    }
+
+    /// Prepares an operation for a retry. A store may refuse an element that it already has, so that gets a fresh value.
+    pub fn renew(&mut self, mut operation: Operation) -> Operation {
+        let element = match (operation.function, &mut operation.value) {
+            (OpKind::Add, _) if self.model == Model::Counter => None,
+            (OpKind::Add | OpKind::Append | OpKind::Enqueue, Some(element)) => Some(element),
+            (OpKind::Txn, Some(steps)) if steps[0][0] == "append" => steps[0].get_mut(2),
+            _ => None,
+        };
+        if let Some(element) = element {
+            let (number, value) = self.fresh_value();
+            *element = if element.is_string() {
+                value
+            } else {
+                number.into()
+            };
+        }
+        operation
     }
 
     /// A number that neither the plan nor the probe has used, and its form as a value.

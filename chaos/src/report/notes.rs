@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 
 use super::text::{count, sanitize, time, timestamp};
 use crate::plan::shell_path;
-use crate::saved::result::{
-    CheckResult, ErrorRow, ReasonCode, RunResult, Verdict, ViolationKind, WriteStall,
-};
+use crate::saved::result::{CheckResult, ErrorRow, ReasonCode, RunResult, Verdict, ViolationKind};
 use crate::under_test::ExecutionMode;
 
 /// A pass mentions a stall of this length. Ordinary failovers are shorter.
@@ -19,17 +17,11 @@ const MIN_DOMINANT_ERRORS: u64 = 3;
 /// The facts that qualify or explain the verdict, without having decided it. `shown` are the client errors that the
 /// report prints in any case.
 pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
-    let last_writes = result.write_stall.filter(|it| {
-        result.verdict == Verdict::Pass
-            && result.check("recovered").is_none()
-            && it.to_us.saturating_sub(it.from_us) >= NOTABLE_STALL_US
-    });
-    let stall = unchecked_stall(result, last_writes.map_or(u64::MAX, |it| it.from_us));
+    let stall = unchecked_stall(result);
     let error = dominant_error(result, shown)
-        .filter(|_| result.verdict != Verdict::Pass || stall.is_some() || last_writes.is_some());
+        .filter(|_| result.verdict != Verdict::Pass || stall.is_some());
     let notes = [
         stall,
-        last_writes.map(write_stall),
         error,
         events(result),
         uncompared_replicas(result),
@@ -140,30 +132,14 @@ fn events(result: &RunResult) -> Option<String> {
         .then(|| format!("events: {}", reached.join(", ")))
 }
 
-/// Writes may stop without a gap in the acknowledgements, while dequeues or read-only transactions succeed.
-fn write_stall(stall: WriteStall) -> String {
-    format!(
-        "note: no write was acknowledged in the last {} of the traffic, from {} on; \
-         `expect: {{recovered_within: 3s}}` sets a limit",
-        time(stall.to_us - stall.from_us),
-        timestamp(stall.from_us)
-    )
-}
-
-/// The note on the long stalls that end by `until_us`.
-fn unchecked_stall(result: &RunResult, until_us: u64) -> Option<String> {
+/// The note on long stalls that no limit covers.
+fn unchecked_stall(result: &RunResult) -> Option<String> {
     let (length_us, at_us) = (
         result.traffic.longest_gap_us?,
         result.traffic.longest_gap_at_us?,
     );
-    if at_us.saturating_add(length_us) > until_us {
-        return None;
-    }
     let last = result.windows.iter().rfind(|it| {
-        it.owed
-            && it.to_us <= until_us
-            && it.from_us > at_us
-            && it.to_us.saturating_sub(it.from_us) >= NOTABLE_STALL_US
+        it.owed && it.from_us > at_us && it.to_us.saturating_sub(it.from_us) >= NOTABLE_STALL_US
     });
     let last = last.map_or_else(String::new, |it| {
         format!(
@@ -252,23 +228,5 @@ mod tests {
         );
         result.errors.push(row((3, "refused")));
         assert!(notes(&result, &[]).is_empty());
-    }
-
-    #[test]
-    fn a_pass_mentions_once_that_writes_stopped() {
-        let mut result = result(Verdict::Pass);
-        result.write_stall = Some(WriteStall {
-            from_us: 2_000_000,
-            to_us: 9_000_000,
-        });
-        result.traffic.longest_gap_at_us = Some(1_990_000);
-        for gap_us in [1_000, 7_000_000] {
-            result.traffic.longest_gap_us = Some(gap_us);
-            let notes = notes(&result, &[]);
-            assert!(
-                matches!(&notes[..], [it] if it.contains("in the last 7.00 s")),
-                "{notes:?}"
-            );
-        }
     }
 }

@@ -187,7 +187,7 @@ impl Run<'_> {
             // A weak readiness probe passes before the system has recovered, and survivors of a crash were not awaited.
             _ => (one_try_each + SECOND_TRY).max(self.plan.settle.saturating_mul(3)),
         };
-        timeout.min(ROUND_TIMEOUT)
+        timeout.min(ROUND_TIMEOUT.max(self.plan.settle))
     }
 
     /// Writes a call or response to the history, or buffers it until its round is known to be the last.

@@ -3,13 +3,14 @@
 //! A run has two halves. First come traffic and faults, in time order. Then all faults are healed and progress is
 //! *required*: pending requests must complete and the replicas must converge within the plan's `settle`. A load that is
 //! still sending or waiting by then is stopped and the timeout restarts, because replicas cannot converge while
-//! messages flow. Last, every replica's log is read, repeatedly while replicas lag. The loop gives no verdict.
+//! messages flow. Last, every replica's log is read, repeatedly while replicas lag, and `closing` retries what still fails. The loop gives no verdict.
 //!
 //! No step blocks the loop: `tasks` begins each step when it is due, `steps` holds back those that `schedule::order` makes wait,
 //! and `faults::jobs` polls those in progress. The loop is the same for real processes and for the simulation, and uses only the backend's clock.
 
 mod assertion_matches;
 mod client_delays;
+mod closing;
 mod convergence;
 mod crashes;
 mod digests;
@@ -37,7 +38,9 @@ use crate::saved::history::{self, Line, Phase, RunHeader, micros};
 use crate::saved::record::{Circumstances, Digests, StepDelay};
 use crate::saved::result::RunResult;
 use crate::schedule;
-use crate::under_test::{Backend, BackendError, Delivery, ExecutionMode, Observation, Op};
+use crate::under_test::{
+    Backend, BackendError, ClosingStep, Delivery, ExecutionMode, Observation, Op,
+};
 use client_delays::ScriptProgress;
 use convergence::Convergence;
 use crashes::Crashes;
@@ -283,12 +286,14 @@ impl Run<'_> {
         self.watch_exits(limit)?;
         // Replicas get the whole limit for the probe's last write.
         limit.from = limit.from.max(self.await_probe()?);
+        self.close(ClosingStep::Consumers, limit)?;
         let undrained = self.compare_undrained_digests(limit)?;
         self.final_reads(limit)?;
         self.digests = self.compare_final_digests(limit, undrained)?;
         self.final_polls(limit)?;
-        self.roll_call(limit)?;
-        self.watch_exits(limit)
+        self.retry_services(limit)?;
+        self.watch_exits(limit)?;
+        self.test_growth()
     }
 
     /// Waits until the servers that exited by design stay up. A system that is not ready violates `settled` already.

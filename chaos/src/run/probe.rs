@@ -1,10 +1,10 @@
-//! The run loop's part in measuring availability: the chat's probe, the end of the probe, and the roll call after the run.
+//! The run loop's part in measuring availability: the chat's probe, and the end of the probe.
 //!
 //! The backend of an external system runs its probe by itself, because the first roll call precedes the run.
 
 use std::time::Duration;
 
-use super::{Run, RunAbort, SHORT_TICK, TimeLimit};
+use super::{Run, RunAbort, SHORT_TICK};
 use crate::plan::{Load, probe};
 use crate::schedule;
 use crate::under_test::Op;
@@ -70,27 +70,5 @@ impl Run<'_> {
             self.wait(self.backend.now() + SHORT_TICK)?;
         }
         Ok(Duration::ZERO)
-    }
-
-    /// Asks the servers until as many answer as before the run. A system that is not ready violates `settled` already.
-    pub(super) fn roll_call(&mut self, settle: TimeLimit) -> Result<(), RunAbort> {
-        if self.plan.faults.is_empty()
-            || !probe::has_roll_call(self.plan)
-            || self.tracker.level().is_none()
-        {
-            return Ok(());
-        }
-        loop {
-            let now = self.backend.now();
-            let is_late = now >= self.deadline(settle);
-            if !self
-                .backend
-                .clients()
-                .is_some_and(|clients| clients.poll_roll_call(is_late))
-            {
-                return Ok(());
-            }
-            self.wait(now + SHORT_TICK)?;
-        }
     }
 }

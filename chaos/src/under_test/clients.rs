@@ -4,6 +4,22 @@ use std::time::Duration;
 
 use crate::workload::watch::LastAcks;
 
+/// A step of the closing phase: the retries of one kind of service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClosingStep {
+    Consumers,
+    /// Keys and locks.
+    Keys,
+    /// The roll call.
+    Servers,
+    /// Client processes, and the error rates of loads.
+    Clients,
+    /// The wait for the client processes that were replaced.
+    StuckClients,
+    /// Kills the first member of a cluster that has grown, and asks the others.
+    Takeover,
+}
+
 pub trait ClientBackend {
     /// The time at which an operation was submitted, if its client was still starting.
     fn client_awaited_since(&self, id: u64) -> Option<Duration>;
@@ -18,8 +34,8 @@ pub trait ClientBackend {
     /// Lets the backend's own probe end with the next write that succeeds. Returns the time at which it ended, once it has.
     fn release_probe(&mut self) -> Option<Duration>;
 
-    /// Advances the roll call after the run, and returns whether it goes on. `is_late` says whether its time limit has passed.
-    fn poll_roll_call(&mut self, is_late: bool) -> bool;
+    /// Advances a step of the closing phase, and returns whether it goes on. `is_late` says whether its time limit has passed.
+    fn poll_closing(&mut self, step: ClosingStep, is_late: bool) -> bool;
 
     /// Whether the run must go on to see a server stay up after its exits by design. The system had until `deadline` to settle.
     fn watches_exits(&self, settle: Duration, deadline: Duration) -> bool;

@@ -61,7 +61,7 @@ reasons! {
         "Start the load earlier, or let it continue until the system has recovered.";
     TooManyErrors "too-many-errors" "Nearly all operations outside faults, or all writes to a key, ended in errors."
         "Fix the quoted error. `paxosctl system check --try` tests the client.";
-    WritesStalled "writes-stalled" "Writes stopped succeeding, but too few were attempted to prove an outage."
+    WritesStalled "writes-stalled" "Writes stopped succeeding, and no later write shows whether they came back."
         "Read the servers' logs, and lengthen the traffic to see whether the system recovers.";
     OutageUnclear "outage-unclear" "An outage may have exceeded its limit, but is not proven to."
         "Move the limit out of the reported range. If there was no probe, allow one, or add a steady load of writes on all servers.";

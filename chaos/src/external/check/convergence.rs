@@ -1,6 +1,6 @@
 //! The `settled` check: after all faults are healed, the system is ready again within the plan's limit (P4). If a load
 //! had to be stopped because it did not finish in that time, the limit counts from the last response. As many servers as before
-//! the run must also answer the roll call.
+//! the run must also answer the roll call, and every other service must come back.
 
 use std::collections::BTreeSet;
 
@@ -9,14 +9,13 @@ use paxosctl_text::{count, sanitize, time, truncate};
 
 use super::context::Context;
 use super::error_rate::MAX_CHARS;
-use super::stranded_clients::{self, Stranded};
 use crate::check::{Doubt, Findings};
 use crate::plan::probe;
 use crate::saved::history::{HEAL, Phase, ProcessState, micros};
 use crate::saved::result::{CheckResult, ReasonCode, Violation};
 use crate::under_test::Action;
 
-pub(super) fn check(context: &Context, stranded: &[Stranded]) -> CheckResult {
+pub(super) fn check(context: &Context) -> CheckResult {
     let mut findings = Findings::new(context, "settled");
     let history = context.history;
     let expect = &context.plan.expect;
@@ -82,7 +81,7 @@ pub(super) fn check(context: &Context, stranded: &[Stranded]) -> CheckResult {
     findings.count_as(None, "cluster", &predicate);
     super::allowed_exits::check(context, healed_us, &mut findings);
     check_roll_call(context, stopped_us, &mut findings);
-    stranded_clients::check(context, stranded, &mut findings);
+    super::services::check(context, stopped_us, &mut findings);
     let members = Vec::from_iter(members(context));
     let mut down = 0;
     for server in members.iter().filter(|server| is_down(context, server)) {
@@ -147,7 +146,8 @@ fn unstarted_voter_of_quorum<'a>(context: &'a Context) -> Option<&'a String> {
 
 /// The note on a roll call that could not test writes, although the plan allows them.
 pub(super) fn untested_writes_note(context: &Context) -> Option<String> {
-    let mut servers = context.circumstances.roll_call.as_ref()?.servers.iter();
+    let roll_call = context.circumstances.roll_call.as_ref();
+    let mut servers = roll_call.filter(|it| !it.is_only_final)?.servers.iter();
     (probe::obstacle(context.plan).is_none() && !servers.any(|it| it.write.before)).then(|| {
         "no server accepted the roll call's write before the run, so none was asked for a write afterwards".to_owned()
     })
@@ -171,6 +171,9 @@ fn check_roll_call(context: &Context, healed_us: u64, findings: &mut Findings) {
             servers.join(", ")
         };
         let subject = match shortfall.silent.iter().all(|it| it.1.before) {
+            true if roll_call.is_only_final => {
+                format!("answered a {} early in the run, but none", shortfall.kind)
+            }
             true => format!("answered a {} before the run, but none", shortfall.kind),
             false => format!("answered no {}", shortfall.kind),
         };

@@ -155,20 +155,27 @@ fn describe_unwritten(context: &Context, key: ValueId, attempt: &Operation) -> S
     )
 }
 
-/// Whether one operation ended in an error rather than a refusal. A transaction is refused only by an abort.
+/// [`is_error_response`], for an operation of the history.
 pub(super) fn is_error(context: &Context, operation: &Operation) -> bool {
-    if operation.outcome != Outcome::Fail {
-        return !operation.is_ok();
-    }
-    let is_refusable = may_be_refused(operation.function) && operation.function != OpKind::Txn;
+    let values = &context.history.asked.values;
+    let error = (operation.outcome == Outcome::Fail)
+        .then(|| values.display_plain(operation.error, MAX_CHARS));
+    is_error_response(operation.function, operation.outcome, error.as_deref())
+}
+
+/// Whether an operation ended in an error rather than a refusal. A transaction is refused only by an abort.
+pub fn is_error_response(function: OpKind, outcome: Outcome, error: Option<&str>) -> bool {
+    let is_refusable = may_be_refused(function) && function != OpKind::Txn;
     let failure = Failures {
         refusable: u64::from(is_refusable),
         unconditional: u64::from(!is_refusable),
-        has_acquires: operation.function == OpKind::Acquire,
+        has_acquires: function == OpKind::Acquire,
         ..Failures::default()
     };
-    let values = &context.history.asked.values;
-    failure.errors(&values.display_plain(operation.error, MAX_CHARS), 1) > 0
+    match outcome {
+        Outcome::Fail => failure.errors(error.unwrap_or_default(), 1) > 0,
+        outcome => outcome != Outcome::Ok,
+    }
 }
 
 fn of_all_operations(context: &Context, faults_us: Vec<(u64, u64)>) -> Option<String> {

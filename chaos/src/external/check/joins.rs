@@ -3,17 +3,15 @@
 //! A command that succeeds and a readiness probe that passes are no evidence: both also occur if the server runs outside the
 //! cluster. Silence is no violation either, because some systems serve only through their leader.
 //!
-//! A join is *confirmed* if the new server has the cluster's state, or if clients are served without the first server. An answer
-//! does not confirm it, because a server outside the cluster may forward requests. Most servers that forward have joined, though,
-//! so an answer permits a pass with a note, unless the new servers had to take over and did not.
+//! A join is *confirmed* if the new server has the cluster's state, or if clients are served without the first server, during the run
+//! or after it. An answer does not confirm it, because a server outside the cluster may forward requests.
 
 use paxosctl_judge::workloads::Operation;
 use paxosctl_text::sanitize;
 
 use super::context::Context;
 use crate::check::Doubt;
-use crate::saved::history::micros;
-use crate::saved::record::{NO_REPLICA, TAKEOVER_TIME};
+use crate::saved::record::Service;
 use crate::saved::result::ReasonCode;
 
 const CHANGED_DIGEST: &str = "a `digest` that ends up different from an empty server's";
@@ -42,19 +40,9 @@ fn has_answered(context: &Context, server: &str) -> bool {
     }) || operations.any(|operation| operation.is_ok() && was_served_by_it(operation))
 }
 
-/// A server outside the cluster stays in the initial state, to which the cluster may return, as a drained queue does.
 fn shares_digest(context: &Context, server: &str) -> bool {
-    let newcomers = context.plan.newcomers();
-    let is_initial = |other: &&str| newcomers.iter().all(|newcomer| newcomer != other);
-    let shards = (context.circumstances.digests.iter()).flat_map(|digests| &digests.shards);
-    let mut classes = shards
-        .filter(|shard| !shard.is_unchanged)
-        .flat_map(|shard| shard.classes());
-    classes.any(|(digest, servers)| {
-        !["", NO_REPLICA].contains(&digest)
-            && servers.contains(&server)
-            && servers.iter().any(is_initial)
-    })
+    let mut digests = context.circumstances.digests.iter();
+    digests.any(|digests| digests.confirm_join(server, &context.plan.newcomers()))
 }
 
 /// Whether the first server was down, or cut off from all other servers.
@@ -85,53 +73,20 @@ fn has_served_without_founder(context: &Context) -> bool {
     })
 }
 
-/// Whether the new servers failed a request that was sent once they were a quorum without the first, and had had the time to take
-/// over. An earlier request tells nothing, because even a member may have forwarded it to the first server.
-fn has_failed_takeover(context: &Context) -> bool {
-    let (history, connectivity) = (context.history, &context.connectivity);
-    let founder = history.header.servers.first().map(String::as_str);
-    let mut spans = connectivity.spans_where(|at_us| {
-        is_founder_out(context, at_us) && !connectivity.serving(at_us).is_empty()
-    });
-    spans.retain_mut(|(from_us, to_us)| {
-        *from_us += micros(TAKEOVER_TIME);
-        from_us < to_us
-    });
-    history.asked.operations.iter().any(|operation| {
-        let has_hung = operation.returned_us - operation.called_us > micros(TAKEOVER_TIME / 2);
-        (has_hung || !operation.is_ok())
-            && history.asked.server(operation) != founder
-            && (spans.iter())
-                .any(|&(from_us, to_us)| (from_us..to_us).contains(&operation.called_us))
+/// Whether a cluster that began with one member is known to have grown. `None` if it began with several, or got no new server.
+fn is_growth_confirmed(context: &Context, added: &[&str]) -> Option<bool> {
+    (context.plan.initial_members() == 1 && !added.is_empty()).then(|| {
+        added.iter().any(|server| shares_digest(context, server))
+            || takeover(context) == Some(true)
+            || has_served_without_founder(context)
     })
 }
 
-/// What a run shows about a cluster that began with one member.
-#[derive(PartialEq, Eq)]
-enum Growth {
-    Confirmed,
-    /// New servers have answered, but never had to do so without the first server.
-    Plausible,
-    /// New servers have answered, but only while the first server could serve.
-    NoTakeover,
-    Silent,
-}
-
-/// `None` if the cluster began with several members, or got no new server.
-fn growth(context: &Context, added: &[&str]) -> Option<Growth> {
-    if context.plan.initial_members() > 1 || added.is_empty() {
-        return None;
-    }
-    let is_confirmed = added.iter().any(|server| shares_digest(context, server))
-        || has_served_without_founder(context);
-    Some(if is_confirmed {
-        Growth::Confirmed
-    } else if !added.iter().any(|server| has_answered(context, server)) {
-        Growth::Silent
-    } else if has_failed_takeover(context) {
-        Growth::NoTakeover
-    } else {
-        Growth::Plausible
+/// Whether the new servers answered when the first was killed after the run, if it was.
+fn takeover(context: &Context) -> Option<bool> {
+    let mut retries = super::services::retries(context);
+    retries.find_map(|(_, retries)| {
+        (retries.service == Service::Takeover).then_some(retries.has_recovered)
     })
 }
 
@@ -143,10 +98,15 @@ fn list(servers: &[&str]) -> String {
 /// servers must answer.
 pub(super) fn doubt(context: &Context) -> Option<Doubt> {
     let added = added_servers(context);
-    let lack = match growth(context, &added)? {
-        Growth::Confirmed | Growth::Plausible => return None,
-        Growth::NoTakeover => "served a client while the first server was out",
-        Growth::Silent => "answered a client",
+    if is_growth_confirmed(context, &added)? {
+        return None;
+    }
+    let lack = match takeover(context) {
+        Some(_) => "served a client after the first server was killed",
+        None if added.iter().any(|server| has_answered(context, server)) => {
+            "served a client while the first server was out"
+        }
+        None => "answered a client",
     };
     let text = format!(
         "nothing shows that {} joined: no new server is known to have {lack}, or printed a `digest` of the first server's writes",
@@ -162,8 +122,8 @@ pub(super) fn doubt(context: &Context) -> Option<Doubt> {
 /// The notes on new servers that the run could not check completely.
 pub(super) fn notes(context: &Context) -> Vec<String> {
     let added = added_servers(context);
-    let growth = growth(context, &added);
-    if matches!(growth, Some(Growth::NoTakeover | Growth::Silent)) {
+    let is_confirmed = is_growth_confirmed(context, &added);
+    if is_confirmed == Some(false) {
         return Vec::new();
     }
     let (mut joined, others): (Vec<&str>, Vec<&str>) = added
@@ -173,14 +133,9 @@ pub(super) fn notes(context: &Context) -> Vec<String> {
         .iter()
         .partition(|server| has_answered(context, server));
     let mut notes = Vec::new();
-    if growth != Some(Growth::Confirmed) && !answering.is_empty() {
-        let outage = if growth.is_some() {
-            ", or requests during an outage of the first server"
-        } else {
-            ""
-        };
+    if is_confirmed.is_none() && !answering.is_empty() {
         notes.push(format!(
-            "the join of {} is not confirmed, because a server outside the cluster may forward requests; that needs {CHANGED_DIGEST}{outage}",
+            "the join of {} is not confirmed, because a server outside the cluster may forward requests; that needs {CHANGED_DIGEST}",
             list(&answering)
         ));
     }

@@ -11,30 +11,32 @@ mod convergence;
 mod damage;
 mod data_spans_fault;
 mod digests;
+mod error_limit;
 mod error_rate;
 mod events;
 mod expected_read;
 mod fault_impact;
 mod forbidden_events;
 mod growth;
+mod idle_keys;
 mod ignored_keys;
 mod joins;
-mod lasting_errors;
 mod loss;
 mod omitted_faults;
 mod outage_scopes;
 mod reads_observed;
 mod routes;
 mod rows;
+mod services;
 mod sidecar_exits;
 mod storage;
-mod stranded_clients;
 mod transactions;
 mod unmatched_answer;
 mod watch;
 mod write_stall;
 
 pub use context::Context;
+pub use error_rate::is_error_response;
 
 use paxosctl_judge::workloads;
 use paxosctl_judge::workloads::OpKind;
@@ -77,8 +79,7 @@ pub fn judge_context(context: &Context) -> RunResult {
     let mut notes = allowed_exits::notes(context);
     // Liveness is not checked in an interrupted run.
     if context.history.ending == HistoryEnding::Complete {
-        let stranded = stranded_clients::find(context);
-        checks.push(convergence::check(context, &stranded));
+        checks.push(convergence::check(context));
         checks.extend(liveness_checks(context, &limits));
         digests::mention_divergence(context, &mut checks);
         doubts.extend(convergence::doubt(context));
@@ -91,8 +92,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         notes.extend(convergence::untested_writes_note(context));
         doubts.extend(joins::doubt(context));
         notes.extend(joins::notes(context));
-        notes.extend(stranded_clients::notes(context, &stranded));
-        notes.extend(lasting_errors::note(context));
+        notes.extend(services::stuck_clients_note(context));
         // Failing operations may be the cause that a check had nothing to compare.
         if checks
             .iter()
@@ -188,7 +188,7 @@ fn traffic_shortfall(context: &Context) -> Option<Doubt> {
     .or_else(|| doubt(FinalReads, reads_observed::unanswered_final_reads(context)))
     .or_else(|| doubt(KeysUnread, reads_observed::unread_registers(context)))
     .or_else(|| doubt(TooManyErrors, error_rate::unwritten_key(context, faults_us)))
-    .or_else(|| doubt(WritesStalled, write_stall::after_fault(context)))
+    .or_else(|| doubt(WritesStalled, write_stall::unresolved(context)))
 }
 
 fn would_pass(checks: &[CheckResult]) -> bool {
@@ -351,7 +351,7 @@ fn liveness_checks(context: &Context, limits: &[(Limit, Evidence)]) -> Vec<Check
     checks.extend(ack_latency::check(context, &context.latencies(), requests));
     checks.extend(broadcast_cost::check(context));
     checks.extend(check_limit("recovered"));
-    checks.extend(lasting_errors::check(context));
+    checks.extend(error_limit::check(context));
     checks.extend(growth::checks(context));
     checks.extend(no_ack_during(context));
     checks.push(fault_effective::check(context, context));

@@ -1,5 +1,5 @@
-//! Turns the operations of an external system into evidence of outages: for the whole system, for the plan's clients, and for each key
-//! of a sharded system.
+//! Turns the operations of an external system into evidence of outages: for the whole system, for the plan's clients, for each key
+//! of a sharded system, and for each lock, queue and replaced client process.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +10,7 @@ use super::context::{Context, is_failed_cas};
 use super::error_rate::{self, MAX_CHARS};
 use super::routes::{Routes, sessions};
 use super::write_stall::is_write;
+use super::{idle_keys, services};
 use crate::check::Gap;
 use crate::check::outages::{Evidence, Limit, Sampling, Scope, Wait, join};
 use crate::saved::history::Phase;
@@ -61,6 +62,10 @@ pub(super) fn evidence(context: &Context, limit: Limit, exempt: &[(u64, u64)]) -
     scopes.extend(collector.clients());
     if context.is_sharded() {
         scopes.extend(collector.keys());
+    }
+    scopes.extend(collector.idle_keys());
+    if limit.is_for_recoveries {
+        scopes.extend(collector.stuck_clients());
     }
     let mut is_observer = vec![false; history.asked.clients.len()];
     let is_probed = scopes[0].sampling == Sampling::Continuous;
@@ -362,6 +367,52 @@ impl Collector<'_> {
                 scope.period.to_us = last_probe.map_or(scope.period.to_us, |it| self.end_us(it));
                 (!scope.waits.is_empty()).then_some(scope)
             });
+        scopes.collect()
+    }
+
+    /// Each lock that was refused while it was free, and each queue that delivered nothing while an element waited.
+    fn idle_keys(&self) -> Vec<Scope> {
+        let (context, values) = (self.context, &self.context.history.asked.values);
+        let scopes = idle_keys::find(context).into_iter().map(|idle| {
+            let key = sanitize(&values.display_plain(idle.key, MAX_CHARS));
+            let subject = match context.plan.workload {
+                Model::Mutex => format!("the free lock {key} was not granted"),
+                _ if idle.key.is_null() => "no waiting element was delivered".to_owned(),
+                _ => format!("no waiting element of {key} was delivered"),
+            };
+            let waits = idle.unserved.iter().filter_map(|it| self.instant(it));
+            self.scope(
+                subject,
+                Sampling::Partial,
+                idle.served.into_iter(),
+                waits.collect(),
+            )
+        });
+        scopes.collect()
+    }
+
+    /// A replaced process waits from the last recovery on. One that got stuck later and then answered has only met a slow server.
+    fn stuck_clients(&self) -> Vec<Scope> {
+        let recovered_us = services::recovered_us(self.context);
+        let stuck = services::stuck_clients(self.context)
+            .filter(|it| it.is_silent || it.from_us < recovered_us);
+        let scopes = stuck.filter(|it| it.to_us > recovered_us).map(|stuck| {
+            let wait = Wait {
+                called_us: stuck.from_us.max(recovered_us),
+                ended_us: stuck.to_us,
+                server: NO_SERVER,
+                is_served: false,
+                may_be_due: true,
+                proves_until_us: Some(stuck.to_us),
+            };
+            let subject = format!(
+                "{} gave no answer",
+                services::describe_process(&stuck.client, &stuck.server)
+            );
+            let mut scope = self.scope(subject, Sampling::Partial, std::iter::empty(), vec![wait]);
+            scope.period.to_us = scope.period.to_us.max(stuck.to_us);
+            scope
+        });
         scopes.collect()
     }
 }

@@ -220,7 +220,7 @@ impl Lowering {
             && self.is_workload_known;
         let end = is_end_known.then(|| end_of_traffic(&traffic));
         let (faults, random) = self.faults(raw.faults, end);
-        let settle = raw.settle.map_or(Some(DEFAULT_SETTLE), |settle| {
+        let settle = raw.settle.map_or(Some(self.default_settle()), |settle| {
             self.positive_duration(settle)
         });
         let stalls = raw
@@ -266,6 +266,18 @@ impl Lowering {
         self.check_actions(&plan, raw.faults);
         self.check_upgrades(&plan, raw.faults);
         Some(plan)
+    }
+
+    /// A server that may take long to start may take as long to recover.
+    fn default_settle(&self) -> Duration {
+        let description = self.system.as_ref().and_then(|system| system.description());
+        let hosted = description.filter(|description| description.maelstrom.is_none());
+        let specs = hosted
+            .into_iter()
+            .flat_map(|description| description.server_specs());
+        specs
+            .map(|spec| spec.ready_within)
+            .fold(DEFAULT_SETTLE, Duration::max)
     }
 
     fn regression(&mut self, entry: RawEntry) -> Option<Regression> {

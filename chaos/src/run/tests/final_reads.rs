@@ -114,7 +114,7 @@ impl<F> ClientBackend for ScriptedStore<F> {
         Some(Duration::ZERO)
     }
 
-    fn poll_roll_call(&mut self, _: bool) -> bool {
+    fn poll_closing(&mut self, _: crate::under_test::ClosingStep, _: bool) -> bool {
         false
     }
 

@@ -16,6 +16,22 @@ pub struct Digests {
     pub shards: Vec<ShardDigests>,
 }
 
+impl Digests {
+    /// Whether a new server has the state of an initial member. A server outside the cluster stays in the initial state, to which the
+    /// cluster may return, as a drained queue does.
+    pub(crate) fn confirm_join(&self, server: &str, newcomers: &[String]) -> bool {
+        let is_initial = |other: &&str| newcomers.iter().all(|newcomer| newcomer != other);
+        let changed = self.shards.iter().filter(|shard| !shard.is_unchanged);
+        changed
+            .flat_map(ShardDigests::classes)
+            .any(|(digest, servers)| {
+                !["", NO_REPLICA].contains(&digest)
+                    && servers.contains(&server)
+                    && servers.iter().any(is_initial)
+            })
+    }
+}
+
 /// The digests of the running members of one replication group.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardDigests {

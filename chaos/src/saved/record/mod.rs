@@ -10,6 +10,7 @@ mod occurrence;
 mod outside;
 mod resources;
 mod roll_call;
+mod service;
 mod step_delay;
 mod unmatched_answer;
 
@@ -31,6 +32,7 @@ pub use outside::{Fate, OutsideData};
 pub(crate) use resources::EDGE_SAMPLES;
 pub use resources::{Sample, Uptime, Usage};
 pub use roll_call::{Answers, Attendance, RollCall, Shortfall};
+pub use service::{ErrorCount, LastingErrors, Retries, Service, StuckClient};
 pub use step_delay::{PlanStep, StepDelay};
 pub use unmatched_answer::UnmatchedAnswer;
 
@@ -49,6 +51,9 @@ pub enum Fact {
     ClockGaps(ClockGaps),
     OutsideData(OutsideData),
     OtherPorts(OtherPorts),
+    Retries(Retries),
+    LastingErrors(LastingErrors),
+    StuckClient(StuckClient),
 }
 
 /// The packets that passed a port fault since the last report, because they used other ports.

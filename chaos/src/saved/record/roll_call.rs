@@ -11,6 +11,9 @@ pub struct RollCall {
     /// The time at which the roll call after the run ended.
     pub to_us: u64,
     pub servers: Vec<Attendance>,
+    /// Whether there was no roll call before the run, so that the first answers to the plan's clients stand for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_only_final: bool,
 }
 
 /// The answers of one server.
@@ -146,8 +149,8 @@ mod tests {
                     ..Attendance::default()
                 });
             let roll_call = RollCall {
-                to_us: 0,
                 servers: servers.collect(),
+                ..RollCall::default()
             };
             let silent = roll_call
                 .shortfalls(&layout)

@@ -10,7 +10,7 @@ use paxosctl_engine::workload::{
     KafkaGenerator, Model, OpGenerator, OpKind, OpMix, Operation, Outcome, SharedKeys,
 };
 use paxosctl_judge::workloads::kafka;
-use paxosctl_node::client::Pacer;
+use paxosctl_node::client::{Pace, Pacer};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
@@ -18,6 +18,8 @@ use crate::clock::monotonic;
 
 /// Time for which a load's session holds a lock: long enough for others to contend for it.
 const LOCK_HOLD_TIME: Duration = Duration::from_millis(20);
+/// A resumed load is stopped long before this.
+const RESUMED_LENGTH: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// The highest number of a plan's loads, which is the stride of their values. A derived plan may lack some of the lower numbers.
 pub fn count(plan: &Plan) -> u64 {
@@ -115,6 +117,7 @@ impl Default for OpSource {
 /// State of a running load.
 #[derive(Debug)]
 pub struct RunningLoad {
+    pace: Pace,
     turns: Pacer,
     generator: OpGenerator,
     /// Replaces `generator` in the `kafka` workload of an external system.
@@ -162,6 +165,7 @@ impl RunningLoad {
     /// Starts a load with this operation generator.
     pub fn with_generator(load: &Load, generator: OpGenerator, now: Duration) -> RunningLoad {
         RunningLoad {
+            pace: load.pace(),
             turns: Pacer::new(load.pace(), now),
             generator,
             kafka: None,
@@ -172,6 +176,17 @@ impl RunningLoad {
             holders: Vec::new(),
             is_done: false,
         }
+    }
+
+    /// Continues a load that has ended, until it is dropped. Its first operations are sent without a pause.
+    pub fn resume(&mut self, now: Duration, first: u32) {
+        let pace = Pace {
+            lasts: RESUMED_LENGTH,
+            ..self.pace.clone()
+        };
+        self.turns = Pacer::new(pace, now);
+        self.outstanding.fill(first.div_ceil(self.pace.sessions));
+        self.free = (0..self.pace.sessions).collect();
     }
 
     /// Takes the open watches of a load of the `watch` workload, which ends the load.
@@ -310,6 +325,8 @@ impl OpSource {
 pub struct CompletedOp {
     pub id: u64,
     pub session: u32,
+    /// The number of the client's process that got it.
+    pub process: usize,
     pub operation: Operation,
     pub outcome: Outcome,
     pub value: Option<serde_json::Value>,

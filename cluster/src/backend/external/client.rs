@@ -4,6 +4,7 @@
 
 mod process;
 mod session;
+mod stuck;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
@@ -62,6 +63,8 @@ pub enum ClientKind {
     Probe,
     /// Has a process for each server, which asks only that server.
     RollCall,
+    /// Has a process for each server, which behaves like those of the plan's clients.
+    Control,
 }
 
 /// A client node.
@@ -72,9 +75,9 @@ pub struct Client {
     /// The number of concurrent operations that the client should support.
     pub wanted: u32,
     kind: ClientKind,
-    /// The number of servers that its processes are spread over; 1 if the program chooses its server by itself.
     lanes: usize,
     processes: Vec<ClientProcess>,
+    stuck: Vec<stuck::StuckProcess>,
     /// Round-robin index of the process that gets the next operation, if it is free.
     next_process: usize,
     /// Whether the client was killed by a fault, or is gone for good.
@@ -101,6 +104,14 @@ fn share(wanted: u32, others: u32, process: usize, servers: usize) -> u32 {
     missing.div_ceil(left).clamp(1, max)
 }
 
+/// The number of servers that a client's processes are spread over; 1 if the program chooses its server by itself.
+pub(super) fn lane_count(client: &str, map: &NodeMap) -> usize {
+    match map.own_server_name(client, ProcessShare::WHOLE) {
+        Some(_) => map.layout.client_servers().len(),
+        None => 1,
+    }
+}
+
 impl Client {
     /// Starts a client's first process.
     ///
@@ -116,16 +127,11 @@ impl Client {
         let path = stderr_path(name, map);
         map.creations.add_client_log(path.clone());
         let stderr_log = OutputLog::open(&path).map_err(|error| StartError::File(path, error))?;
-        let has_own_server = map.own_server_name(name, ProcessShare::WHOLE).is_some();
-        let lanes = if has_own_server {
-            map.layout.client_servers().len()
-        } else {
-            1
-        };
+        let lanes = lane_count(name, map);
         let wanted = match kind {
             ClientKind::Plan(sessions) => sessions,
             ClientKind::Probe => PROBE_SESSIONS.next_multiple_of(lanes as u32),
-            ClientKind::RollCall => lanes as u32,
+            ClientKind::RollCall | ClientKind::Control => lanes as u32,
         };
         let mut client = Client {
             kind,
@@ -134,6 +140,7 @@ impl Client {
             sandbox,
             wanted,
             processes: Vec::new(),
+            stuck: Vec::new(),
             next_process: 0,
             is_down: false,
             process_per_session: name != READER && map.needs_process_per_session(),
@@ -304,6 +311,24 @@ impl Client {
         own.or_else(|| (0..self.wanted).find(|session| !is_busy(*session)))
     }
 
+    pub fn has_process(&self, number: usize) -> bool {
+        self.processes
+            .iter()
+            .any(|process| process.number == number)
+    }
+
+    /// Makes this process the next to get an operation if it is free, and returns a session without one.
+    pub fn aim_at_process(&mut self, number: usize) -> Option<u32> {
+        let mut processes = self.processes.iter();
+        self.next_process = processes.position(|it| it.number == number && it.is_free())?;
+        let open = self.processes.iter().flat_map(|it| it.open.values());
+        let is_idle = |session: &u32| {
+            open.clone()
+                .all(|it| it.timed_out || it.session != *session)
+        };
+        (self.processes[self.next_process].own_session).or((0..self.wanted).find(is_idle))
+    }
+
     /// Whether it has worked, and now has no ready process although no fault killed it.
     pub fn has_lost_processes(&self) -> bool {
         self.ready.is_some() && !self.is_down && self.capacity() == 0
@@ -453,8 +478,10 @@ impl Client {
             if !goes_on {
                 child.closed.get_or_insert(now);
             } else if child.closed.is_none() && child.is_stuck() {
-                // All of the process's operations timed out: replace it.
-                self.sandbox.kill(child.command.pid);
+                let child = self.processes.remove(index);
+                self.set_aside(child);
+                self.respawn_at = now + self.respawn_delay();
+                continue;
             }
             let closed = child.closed.unwrap_or(Duration::MAX);
             let status = match child.closed {
@@ -518,6 +545,7 @@ impl Client {
     pub fn kill(&mut self, returned: &mut Vec<CompletedOp>) {
         self.is_down = true;
         self.sandbox.terminate(Signal::SIGKILL);
+        self.stuck.clear();
         for mut child in self.processes.drain(..) {
             child.abandon_ops("the client was killed", returned);
         }

@@ -97,6 +97,7 @@ impl ExternalBackend {
                 let unsent = CompletedOp {
                     id,
                     session,
+                    process: session as usize,
                     operation,
                     outcome: Outcome::Fail,
                     value: None,

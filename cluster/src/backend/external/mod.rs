@@ -8,6 +8,7 @@ mod assertions;
 mod client;
 mod client_access;
 mod clocks;
+mod closing;
 mod container;
 mod diagnose;
 mod digest_output;
@@ -84,9 +85,7 @@ use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_engine::saved::history::micros;
-use paxosctl_engine::saved::record::{
-    Circumstances, Fact, Record, RollCall, SidecarState,
-};
+use paxosctl_engine::saved::record::{Circumstances, Fact, Record, RollCall, SidecarState};
 use paxosctl_engine::under_test::{Backend, HostFaultTables, JobTable, Observation, Readiness};
 use paxosctl_engine::workload::{Model, SharedKeys};
 use paxosctl_hosts::{Disk, Network, Recording};
@@ -126,6 +125,7 @@ pub struct ExternalBackend {
     probe: probe::Probe,
     /// The answers so far, in the order of the probe's lanes.
     roll_call: RollCall,
+    closing: closing::Closing,
     leader_tracker: Option<LeaderTracker>,
     role_leaders: role_leaders::RoleLeaders,
     /// The host of the probes that run on demand, once one has run.
@@ -235,6 +235,7 @@ impl ExternalBackend {
     fn note_fault(&mut self) {
         self.refusals.note_fault();
         self.count_early_answers();
+        self.closing.note_fault();
         (self.servers.iter_mut()).for_each(|server| server.http_requests.note_fault());
         self.map.creations.note_fault(monotonic());
     }
@@ -272,11 +273,28 @@ impl ExternalBackend {
         self.poll_pending_restarts();
         self.watches.set_time(self.now_us());
         self.poll_commands();
+        self.pump_clients();
+        self.pump_probe();
+        self.pump_closing();
+        self.poll_restarting();
+        self.poll_leader();
+        self.poll_role_leaders();
+        self.poll_links();
+        self.poll_lookups();
+        self.poll_assertions();
+        self.poll_settled();
+        self.advance_final_reads();
+    }
+
+    fn pump_clients(&mut self) {
         let since = self.ready.unwrap_or_else(monotonic);
         let has_restarts = self.servers.iter().any(|it| it.restarts > 0);
         for worker in &mut self.clients {
             let before = self.inbox.len();
             worker.pump(since, &self.map, &mut self.numbers, &mut self.inbox);
+            if self.closing.is_after_history() {
+                self.inbox.truncate(before);
+            }
             worker.track_outage(since, &mut self.circumstances.client_outages);
             (self.refusals).inspect(&worker.client.name, &self.inbox[before..]);
             if let Some(ready) = worker.client.ready {
@@ -291,6 +309,7 @@ impl ExternalBackend {
                 }
                 if let Observation::Call(call) = observation {
                     self.reads.record_op(&call.operation);
+                    self.closing.invoke(&call.operation);
                 }
             }
             if worker.source.is_just_done(monotonic()) {
@@ -298,15 +317,6 @@ impl ExternalBackend {
                 self.inbox.push(Observation::LoadDone { name });
             }
         }
-        self.pump_probe();
-        self.poll_restarting();
-        self.poll_leader();
-        self.poll_role_leaders();
-        self.poll_links();
-        self.poll_lookups();
-        self.poll_assertions();
-        self.poll_settled();
-        self.advance_final_reads();
     }
 
     /// Probes whether all servers are ready, as at startup.
@@ -364,6 +374,7 @@ impl ExternalBackend {
             generated.rest_keys(&self.shared_keys);
         }
         let source = OpSource::Load(Box::new(generated));
+        self.closing.note_load(name);
         if let Err(error) = self.join(name, load.clients) {
             self.inbox.push(not_started(name, &error));
             let name = name.to_owned();

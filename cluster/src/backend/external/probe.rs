@@ -7,11 +7,11 @@ use std::time::Duration;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::probe::{self, ProbeOps, Target};
 use paxosctl_engine::under_test::Observation;
-use paxosctl_engine::workload::Outcome;
+use paxosctl_engine::workload::{Operation, Outcome};
 
 use super::ExternalBackend;
 use super::client::{ClientKind, OP_TIMEOUT};
-use super::roll_call::{Asker, EarlyAnswers};
+use super::roll_call::{Asker, EarlyAnswers, LastCall};
 use super::start::StartError;
 use super::worker::{IdCounters, Worker};
 use crate::clock::monotonic;
@@ -22,6 +22,11 @@ pub(super) struct Probe {
     pub name: String,
     pub ops: ProbeOps,
     pub may_write: bool,
+    /// Whether no server accepted the write of the first roll call.
+    pub is_write_refused: bool,
+    /// Without a first roll call: a read and a write that succeeded for the plan's clients, which the last roll call repeats.
+    pub served_ops: Option<[Option<Operation>; 2]>,
+    pub last_call: LastCall,
     /// The client of the stream or of a roll call, while one runs. No fault selects it.
     pub worker: Option<Worker>,
     pub asker: Option<Asker>,
@@ -70,11 +75,25 @@ impl Probe {
             name: probe::client_name(plan),
             ops: ProbeOps::new(plan),
             may_write: probe::obstacle(plan).is_none(),
+            is_write_refused: false,
+            served_ops: None,
+            last_call: LastCall::Skipped,
             worker: None,
             asker: None,
             early: Some(EarlyAnswers::default()),
             stream: None,
             ended: Duration::ZERO,
+        }
+    }
+
+    /// The next operation of a roll call, if the workload has one for this target.
+    pub fn roll_call_op(&mut self, target: Target) -> Option<Operation> {
+        match &self.served_ops {
+            Some(served) => Some(
+                self.ops
+                    .renew(served[usize::from(matches!(target, Target::Write(_)))].clone()?),
+            ),
+            None => self.ops.generate(target, true),
         }
     }
 

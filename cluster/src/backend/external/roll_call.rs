@@ -1,9 +1,12 @@
 //! Asks each server for a write and a read, before the run and after it. Each roll call has new client processes, so that it holds no
 //! connection during the run, and does not depend on a client's own recovery.
+//!
+//! A run without faults has no first roll call, nor do locks. Its clients' first answers stand for it, and the last roll call is made only if a client fails.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use paxosctl_engine::external::check::is_error_response;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::probe::{self, Target};
 use paxosctl_engine::saved::record::{Answers, Attendance};
@@ -12,7 +15,7 @@ use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::{Call, OpKind, Outcome, Return};
 
 use super::ExternalBackend;
-use super::client::ClientKind;
+use super::client::{ClientKind, lane_count};
 use super::node_map::ProcessShare;
 use super::start::StartError;
 use super::worker::Worker;
@@ -26,8 +29,20 @@ const MAX_FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const OTHER_ANSWERS_TIMEOUT: Duration = Duration::from_millis(750);
 /// The period before the first fault in which answers count. It is short, or a change of the leader would count twice.
 const EARLY_ANSWERS_US: u64 = 1_000_000;
+/// Without a first roll call, the period from the first answer on in which answers count.
+const FIRST_ANSWERS_US: u64 = 3_000_000;
 /// The least time that the servers get after the run, even if `settle` is over.
-const MIN_FINAL_TIME: Duration = Duration::from_secs(2);
+pub(super) const MIN_FINAL_TIME: Duration = Duration::from_secs(2);
+
+/// The roll call that is due after the run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LastCall {
+    Skipped,
+    /// Its answers are recorded.
+    Counted,
+    /// It only shows which servers still serve.
+    Repeated,
+}
 
 /// A roll call in progress. Times are monotonic.
 #[derive(Debug)]
@@ -47,8 +62,8 @@ pub(super) struct Asker {
 pub(super) struct EarlyAnswers {
     /// Whether each operation in flight is a write, by its id.
     open: BTreeMap<u64, bool>,
-    /// The time of each server's latest answer to a read, and to a write.
-    latest_us: BTreeMap<(String, bool), u64>,
+    /// The times of each server's first and latest answer to a read, and to a write.
+    spans_us: BTreeMap<(String, bool), (u64, u64)>,
 }
 
 impl EarlyAnswers {
@@ -64,11 +79,21 @@ impl EarlyAnswers {
                     .server
                     .clone()
                     .filter(|_| response.outcome == Outcome::Ok);
-                let answer = server.zip(self.open.remove(&response.id));
-                self.latest_us.extend(answer.map(|it| (it, response.at_us)));
+                if let Some(answer) = server.zip(self.open.remove(&response.id)) {
+                    self.spans_us.entry(answer).or_insert((response.at_us, 0)).1 = response.at_us;
+                }
             }
             _ => {}
         }
+    }
+
+    /// The span of the server that answered this kind of operation first.
+    fn first_span_us(&self, is_write: bool) -> Option<(u64, u64)> {
+        let spans = self
+            .spans_us
+            .iter()
+            .filter(|((_, kind), _)| *kind == is_write);
+        spans.map(|(_, span_us)| *span_us).min()
     }
 }
 
@@ -93,7 +118,7 @@ fn answers(attendance: &mut Attendance, target: Target) -> &mut Answers {
 }
 
 impl ExternalBackend {
-    fn begin_roll_call(&mut self) -> Result<usize, StartError> {
+    pub(super) fn roll_call_targets(&mut self) -> Vec<Target> {
         // The shards of one group of servers can move, so only one of their keys has a constant number of servers.
         let has_shards = self
             .map
@@ -101,46 +126,96 @@ impl ExternalBackend {
             .groups
             .iter()
             .any(|group| group.shard.is_some());
-        let keys = 0..if has_shards {
+        let keys = 0..if has_shards && self.probe.served_ops.is_none() {
             self.probe.ops.key_count()
         } else {
             1
         };
         let mut targets = Vec::new();
-        if self.probe.may_write || self.roll_call.servers.iter().any(|it| it.write.before) {
+        if self.probe.may_write
+            || self.probe.served_ops.is_some()
+            || self.roll_call.servers.iter().any(|it| it.write.before)
+        {
             targets.extend(keys.clone().map(Target::Write));
         }
         targets.extend(keys.map(Target::Read));
-        targets.retain(|target| self.probe.ops.generate(*target, true).is_some());
-        if targets.is_empty() {
-            return Ok(0);
+        targets.retain(|target| self.probe.roll_call_op(*target).is_some());
+        targets
+    }
+
+    fn start_roll_call_client(&mut self, kind: ClientKind) -> Result<usize, StartError> {
+        if self.probe.worker.is_none() {
+            let name = &self.probe.name;
+            self.probe.worker = Some(Worker::start(
+                name,
+                kind,
+                Default::default(),
+                &self.map,
+                &self.network,
+            )?);
         }
-        let worker = Worker::start(
-            &self.probe.name,
-            ClientKind::RollCall,
-            Default::default(),
-            &self.map,
-            &self.network,
-        )?;
-        let lanes = worker.client.lanes();
-        self.probe.worker = Some(worker);
+        Ok(lane_count(&self.probe.name, &self.map))
+    }
+
+    /// Starts a new client process for each server after the run, unless they are running. Returns their client and numbers.
+    pub(super) fn start_askers(&mut self) -> Vec<(String, usize)> {
+        // Without the evidence of a first roll call, only an ordinary client is known to work.
+        let kind = match self.roll_call.is_only_final || self.probe.is_write_refused {
+            true => ClientKind::Control,
+            false => ClientKind::RollCall,
+        };
+        let lanes = self.start_roll_call_client(kind).unwrap_or_else(|error| {
+            self.refusals.refusal = Some(format!(
+                "the servers cannot be asked after the run: {error}"
+            ));
+            0
+        });
+        (0..lanes)
+            .map(|lane| (self.probe.name.clone(), lane))
+            .collect()
+    }
+
+    pub(super) fn stop_askers(&mut self) {
+        (self.probe.asker, self.probe.worker) = (None, None);
+    }
+
+    pub(super) fn lane_server(&self, client: &str, lane: usize) -> Option<String> {
+        let share = ProcessShare {
+            process: lane as u32,
+            concurrency: 1,
+        };
+        self.map.own_server_name(client, share)
+    }
+
+    fn list_attendances(&mut self) {
+        let attendances = (0..lane_count(&self.probe.name, &self.map)).map(|lane| {
+            let server = self.lane_server(&self.probe.name, lane);
+            Attendance {
+                is_new: server.iter().any(|it| self.map.newcomers.contains(it)),
+                server,
+                ..Attendance::default()
+            }
+        });
+        self.roll_call.servers = attendances.collect();
+    }
+
+    fn begin_roll_call(&mut self) {
         self.probe.asker = Some(Asker {
-            targets,
-            lanes: vec![Lane::default(); lanes],
+            targets: self.roll_call_targets(),
+            lanes: vec![Lane::default(); self.roll_call.servers.len()],
             began: None,
             first_answer: None,
             log: Vec::new(),
         });
-        Ok(lanes)
     }
 
     /// Notes the `responses`, and asks the servers that are due.
     pub(super) fn advance_roll_call(&mut self, responses: Vec<Observation>) {
-        let (Some(asker), Some(worker)) = (&mut self.probe.asker, &mut self.probe.worker) else {
+        let Some(mut asker) = self.probe.asker.take() else {
             return;
         };
         let now = monotonic();
-        if worker.client.has_started() {
+        if self.probe.worker.iter().any(|it| it.client.has_started()) {
             asker.began.get_or_insert(now);
         }
         let servers = &mut self.roll_call.servers;
@@ -154,7 +229,17 @@ impl ExternalBackend {
             }) else {
                 continue;
             };
-            let (target, is_ok) = (asker.targets[lane.target], response.outcome == Outcome::Ok);
+            // One of the plan's own operations may be refused, as a lock is that is taken.
+            let is_refusal = self.probe.served_ops.is_some()
+                && !is_error_response(
+                    call.operation.function,
+                    response.outcome,
+                    response.error.as_deref(),
+                );
+            let (target, is_ok) = (
+                asker.targets[lane.target],
+                response.outcome == Outcome::Ok || is_refusal,
+            );
             let same_kind = asker.targets[lane.target..]
                 .iter()
                 .take_while(|it| is_write(**it) == is_write(target));
@@ -182,10 +267,10 @@ impl ExternalBackend {
                 && let Some(target) =
                     order.find(|it| !answers(attendance, asker.targets[*it]).after)
                 && now >= lane.due
-                && let Some(session) = worker
-                    .client
-                    .aim_at(index, |session| session as usize != index)
-                && let Some(operation) = self.probe.ops.generate(asker.targets[target], true)
+                && let Some(session) = (self.probe.worker.as_mut())
+                    .and_then(|it| it.client.aim_at(index, |session| session as usize != index))
+                && let Some(operation) = self.probe.roll_call_op(asker.targets[target])
+                && let Some(worker) = &mut self.probe.worker
             {
                 lane.target = target;
                 let id = self.numbers.next_id();
@@ -195,9 +280,10 @@ impl ExternalBackend {
                     lane.open = Some(call);
                 }
                 worker.client.submit(id, session, operation);
+                worker.client.flush();
             }
         }
-        worker.client.flush();
+        self.probe.asker = Some(asker);
     }
 
     /// Ends the roll call, and returns its operations.
@@ -233,28 +319,15 @@ impl ExternalBackend {
             .servers
             .iter()
             .any(|server| !server.spec.options.needs_operator);
-        if !(probe::is_active(plan)
-            || (may_have_faults && must_return && probe::has_roll_call(plan)))
-        {
+        let is_needed = probe::is_active(plan)
+            || (may_have_faults && must_return && probe::has_closing_phase(plan));
+        self.roll_call.is_only_final = !is_needed || self.roll_call_targets().is_empty();
+        if self.roll_call.is_only_final {
             return Ok(());
         }
-        let attendances = (0..self.begin_roll_call()? as u32).map(|process| Attendance {
-            server: self.map.own_server_name(
-                &self.probe.name,
-                ProcessShare {
-                    process,
-                    concurrency: 1,
-                },
-            ),
-            ..Attendance::default()
-        });
-        self.roll_call.servers = attendances.collect();
-        for attendance in &mut self.roll_call.servers {
-            attendance.is_new = attendance
-                .server
-                .iter()
-                .any(|it| self.map.newcomers.contains(it));
-        }
+        self.start_roll_call_client(ClientKind::RollCall)?;
+        self.list_attendances();
+        self.begin_roll_call();
         let first_timeout = plan
             .settle
             .saturating_mul(2)
@@ -301,8 +374,9 @@ impl ExternalBackend {
         let shared_key = shared_register
             .map(|(read, _)| read.operation.key.clone())
             .next();
-        self.probe.may_write &=
-            shared_key.is_none() && self.roll_call.servers.iter().any(|it| it.write.before);
+        self.probe.is_write_refused =
+            self.probe.may_write && !self.roll_call.servers.iter().any(|it| it.write.before);
+        self.probe.may_write &= shared_key.is_none() && !self.probe.is_write_refused;
         if !self.probe.ops.shares_data() && shared_key.is_none() {
             return;
         }
@@ -321,29 +395,60 @@ impl ExternalBackend {
         }
     }
 
+    /// Without a first roll call, counts the servers that have answered once their period is over.
+    pub(super) fn count_first_answers(&mut self) {
+        let spans_us = self
+            .probe
+            .early
+            .iter()
+            .flat_map(|early| early.spans_us.values());
+        let first_us = spans_us.map(|span_us| span_us.0).min();
+        if self.roll_call.is_only_final
+            && first_us.is_some_and(|it| self.now_us() > it + FIRST_ANSWERS_US)
+        {
+            self.count_early_answers();
+        }
+    }
+
     /// At the first fault, counts the servers that answer clients now, if they are more than at the first roll call.
     pub(super) fn count_early_answers(&mut self) {
-        let description = &self.map.description;
-        // Each server of a sharded system may answer for other keys than the roll call's.
-        let is_comparable =
-            !description.is_sharded() && description.client_route(&[]) == ClientRoute::Assigned;
-        let Some(early) = self.probe.early.take().filter(|_| is_comparable) else {
+        let Some(early) = self.probe.early.take() else {
             return;
         };
+        let is_only_final = self.roll_call.is_only_final;
+        if is_only_final {
+            self.list_attendances();
+        }
+        let description = &self.map.description;
+        // Each server of a sharded system may answer for other keys than the roll call's.
+        if description.is_sharded() || description.client_route(&[]) != ClientRoute::Assigned {
+            return;
+        }
         let since_us = self.now_us().saturating_sub(EARLY_ANSWERS_US);
         for target in [Target::Read(0), Target::Write(0)] {
             let has_answered = |it: &Attendance| {
-                let latest_us = early
-                    .latest_us
-                    .get(&(it.server.clone().unwrap_or_default(), is_write(target)));
-                latest_us.is_some_and(|at_us| *at_us >= since_us)
+                let answer = (it.server.clone().unwrap_or_default(), is_write(target));
+                let spans_us = early
+                    .spans_us
+                    .get(&answer)
+                    .zip(early.first_span_us(answer.1));
+                // A server that began only after the first had stopped may be the next leader.
+                spans_us.is_some_and(|(own, first)| {
+                    if is_only_final {
+                        own.0 <= first.1
+                    } else {
+                        own.1 >= since_us
+                    }
+                })
             };
             let servers = &mut self.roll_call.servers;
             let before = servers
                 .iter_mut()
                 .filter_map(|it| answers(it, target).before.then_some(()))
                 .count();
-            if (1..servers.iter().filter(|it| has_answered(it)).count()).contains(&before) {
+            if is_only_final
+                || (1..servers.iter().filter(|it| has_answered(it)).count()).contains(&before)
+            {
                 for attendance in servers {
                     answers(attendance, target).before = has_answered(attendance);
                 }
@@ -351,21 +456,44 @@ impl ExternalBackend {
         }
     }
 
+    /// Decides whether there is a roll call after the run.
+    pub(super) fn prepare_last_roll_call(&mut self, has_failing_clients: bool) -> bool {
+        if self.roll_call.is_only_final {
+            self.count_early_answers();
+            let served = [false, true].map(|is_write| self.closing.served(is_write).cloned());
+            for attendance in &mut self.roll_call.servers {
+                attendance.read.before &= served[0].is_some();
+                attendance.write.before &= served[1].is_some();
+            }
+            self.probe.served_ops = Some(served);
+        }
+        let is_due = !self.roll_call.is_only_final
+            || (has_failing_clients && !self.roll_call_targets().is_empty());
+        self.probe.last_call = if is_due {
+            LastCall::Counted
+        } else {
+            LastCall::Skipped
+        };
+        is_due
+    }
+
+    /// Makes the next step of the closing phase ask all servers again.
+    pub(super) fn repeat_roll_call(&mut self) {
+        self.probe.last_call = LastCall::Repeated;
+        for attendance in &mut self.roll_call.servers {
+            (attendance.read.after, attendance.write.after) = (false, false);
+        }
+    }
+
     /// Advances the roll call after the run, and returns whether it goes on. `is_late` says whether `settle` is over.
     pub(super) fn last_roll_call(&mut self, is_late: bool) -> bool {
-        let needs_operator = |index: usize| {
-            self.servers[index].spec.options.needs_operator || self.has_disk_error(index)
-        };
+        if self.probe.last_call == LastCall::Skipped {
+            return false;
+        }
         let exempt = Vec::from_iter(self.roll_call.servers.iter().map(|attendance| {
-            let mut servers = self.servers.iter().enumerate();
-            servers.any(|(index, server)| match &attendance.server {
-                Some(name) => {
-                    *name == server.name
-                        && (needs_operator(index)
-                            || !server.is_up(None)
-                            || self.map.absent.contains(name))
-                }
-                None => needs_operator(index),
+            (0..self.servers.len()).any(|index| match &attendance.server {
+                Some(name) => *name == self.servers[index].name && self.is_exempt(index),
+                None => self.needs_operator(index),
             })
         }));
         for (attendance, is_exempt) in self.roll_call.servers.iter_mut().zip(exempt) {
@@ -381,21 +509,40 @@ impl ExternalBackend {
         // A new server gets the least time even if it need not answer, since its answer may oblige the others.
         let awaits_newcomer = self.roll_call.silent_newcomers().next().is_some()
             && began.is_none_or(|it| monotonic() < it + MIN_FINAL_TIME);
-        if is_over || (!awaits_newcomer && self.roll_call.shortfalls(&self.map.layout).is_empty()) {
-            self.end_roll_call();
-            self.circumstances.roll_call =
-                (!self.roll_call.servers.is_empty()).then(|| self.roll_call.clone());
+        // Otherwise the count says nothing about the servers of the failing clients.
+        let is_count_known =
+            !self.roll_call.is_only_final && self.probe.last_call == LastCall::Counted;
+        let awaits_others = !is_count_known
+            && began.is_none_or(|it| monotonic() < it + OTHER_ANSWERS_TIMEOUT)
+            && !self.have_all_answered();
+        if is_over
+            || (!awaits_newcomer
+                && !awaits_others
+                && self.roll_call.shortfalls(&self.map.layout).is_empty())
+        {
+            self.probe.asker = None;
+            if std::mem::replace(&mut self.probe.last_call, LastCall::Skipped) == LastCall::Counted
+            {
+                self.circumstances.roll_call = Some(self.roll_call.clone());
+            }
             return false;
         }
-        // A server may take only one connection at a time.
-        self.clients.clear();
-        if self.probe.asker.is_none()
-            && let Err(error) = self.begin_roll_call()
-        {
-            self.refusals.refusal = Some(format!(
-                "the servers cannot be asked after the run: {error}"
-            ));
+        if self.probe.asker.is_none() {
+            self.start_askers();
+            self.begin_roll_call();
         }
         true
+    }
+
+    fn have_all_answered(&mut self) -> bool {
+        let (mut servers, asker) = (self.roll_call.servers.iter_mut(), self.probe.asker.as_ref());
+        asker.is_some_and(|asker| {
+            servers.all(|it| {
+                asker
+                    .targets
+                    .iter()
+                    .all(|target| answers(it, *target).after)
+            })
+        })
     }
 }

@@ -260,6 +260,7 @@ impl ExternalBackend {
             clients: Vec::new(),
             probe: super::probe::Probe::new(plan),
             roll_call: Default::default(),
+            closing: super::closing::Closing::new(plan),
             leader_tracker: None,
             role_leaders: Default::default(),
             prober: None,

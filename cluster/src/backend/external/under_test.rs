@@ -5,8 +5,9 @@ use std::time::Duration;
 use paxosctl_engine::plan::Watch;
 use paxosctl_engine::saved::record::{Circumstances, CpuWait};
 use paxosctl_engine::under_test::{
-    Action, Backend, BackendError, ClientBackend, Delivery, JobId, LeaderStatus, NodeChange,
-    Observation, Op, OperatorBackend, ProbeBackend, RestartDoubt, ServerQuery, TriggerBackend,
+    Action, Backend, BackendError, ClientBackend, ClosingStep, Delivery, JobId, LeaderStatus,
+    NodeChange, Observation, Op, OperatorBackend, ProbeBackend, RestartDoubt, ServerQuery,
+    TriggerBackend,
 };
 use paxosctl_engine::workload::watch::LastAcks;
 
@@ -229,8 +230,8 @@ impl ClientBackend for ExternalBackend {
         self.release_stream()
     }
 
-    fn poll_roll_call(&mut self, is_late: bool) -> bool {
-        self.last_roll_call(is_late)
+    fn poll_closing(&mut self, step: ClosingStep, is_late: bool) -> bool {
+        self.advance_closing(step, is_late)
     }
 
     fn watches_exits(&self, settle: Duration, deadline: Duration) -> bool {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use paxosctl_engine::external::check::is_error_response;
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::record::ClientOutage;
 use paxosctl_engine::under_test::Observation;
@@ -90,6 +91,21 @@ fn normalize(mut returned: CompletedOp, model: Model) -> CompletedOp {
     returned
 }
 
+/// What the closing phase needs to know of a completed operation.
+#[derive(Debug)]
+pub struct Completion {
+    pub id: u64,
+    pub session: u32,
+    pub process: usize,
+    pub operation: Operation,
+    pub outcome: Outcome,
+    pub has_value: bool,
+    /// Whether it neither succeeded nor was refused.
+    pub is_error: bool,
+    pub error: Option<String>,
+    pub server: Option<String>,
+}
+
 /// A client node with its source of operations.
 #[derive(Debug)]
 pub struct Worker {
@@ -101,6 +117,8 @@ pub struct Worker {
     processes: Vec<Option<(u64, Option<Pid>)>>,
     /// The index of its current outage among those of the run.
     outage: Option<usize>,
+    /// The backend takes these.
+    pub completions: Vec<Completion>,
 }
 
 impl Worker {
@@ -120,6 +138,7 @@ impl Worker {
             source,
             model: map.workload,
             outage: None,
+            completions: Vec::new(),
         })
     }
 
@@ -217,6 +236,24 @@ impl Worker {
             if returned.outcome == Outcome::Unknown {
                 self.processes[returned.session as usize] = None;
             }
+            self.completions.push(Completion {
+                id: returned.id,
+                session: returned.session,
+                process: returned.process,
+                outcome: returned.outcome,
+                has_value: returned
+                    .value
+                    .as_ref()
+                    .is_some_and(|value| !value.is_null()),
+                is_error: is_error_response(
+                    returned.operation.function,
+                    returned.outcome,
+                    returned.error.as_deref(),
+                ),
+                error: returned.error.clone(),
+                server: returned.server.clone(),
+                operation: returned.operation,
+            });
             inbox.push(Observation::Return(Return {
                 at_us,
                 id: returned.id,
@@ -247,6 +284,7 @@ mod tests {
             let returned = CompletedOp {
                 id: 1,
                 session: 0,
+                process: 0,
                 operation: Operation {
                     function,
                     key: None,

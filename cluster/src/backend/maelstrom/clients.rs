@@ -469,6 +469,7 @@ impl Clients {
         let completed = CompletedOp {
             id: open.id,
             session: number as u32,
+            process: number,
             operation: open.operation,
             outcome: completion.outcome,
             value: completion.value,

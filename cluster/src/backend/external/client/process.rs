@@ -160,6 +160,7 @@ impl ClientProcess {
             began_with,
             id: response.id,
             session: open.session,
+            process: self.number,
             operation: open.operation,
             outcome,
             value,
@@ -173,7 +174,7 @@ impl ClientProcess {
     }
 
     /// The server to which an operation without success was sent.
-    fn target(&self) -> Option<String> {
+    pub fn target(&self) -> Option<String> {
         self.assigned.as_ref().or(self.server.as_ref()).cloned()
     }
 
@@ -192,7 +193,7 @@ impl ClientProcess {
                 .for_each(SessionTracker::record_error);
             let limit = OP_TIMEOUT.as_secs();
             returned.push(open.indeterminate(
-                id,
+                (id, self.number),
                 format!("no answer within {limit} s{detail}"),
                 target.clone(),
             ));
@@ -202,18 +203,24 @@ impl ClientProcess {
     pub fn abandon_ops(&mut self, reason: &str, returned: &mut Vec<CompletedOp>) {
         let open = std::mem::take(&mut self.open).into_iter();
         let open = open.filter(|(_, open)| !open.timed_out);
-        returned.extend(
-            open.map(|(id, open)| open.indeterminate(id, reason.to_owned(), self.target())),
-        );
+        returned.extend(open.map(|(id, open)| {
+            open.indeterminate((id, self.number), reason.to_owned(), self.target())
+        }));
     }
 }
 
 impl PendingOp {
     /// Completes the operation with an indeterminate outcome.
-    fn indeterminate(&self, id: u64, reason: String, server: Option<String>) -> CompletedOp {
+    fn indeterminate(
+        &self,
+        (id, process): (u64, usize),
+        reason: String,
+        server: Option<String>,
+    ) -> CompletedOp {
         CompletedOp {
             id,
             session: self.session,
+            process,
             operation: self.operation.clone(),
             outcome: Outcome::Unknown,
             value: None,

@@ -1,4 +1,4 @@
-//! The error rate after the last heal: the check `error-rate`, and a note if the plan sets no limit and the rate stayed high.
+//! The check `error-rate`: the plan's limit on the error rate after the last heal.
 //!
 //! The first half of the remaining traffic is left to the recovery, or `recovered_within` if that is longer.
 
@@ -11,10 +11,6 @@ use crate::check::Findings;
 use crate::saved::history::{Phase, micros};
 use crate::saved::result::{CheckResult, ReasonCode};
 
-/// A note needs this many errors, and a rate that exceeds the one before the first fault by this share of all operations.
-const MIN_NOTED_ERRORS: u64 = 5;
-const MIN_NOTED_RISE: f64 = 0.05;
-
 /// The plan's operations that were invoked in one period.
 struct Sample {
     from_us: u64,
@@ -23,7 +19,7 @@ struct Sample {
 }
 
 impl Sample {
-    fn of(context: &Context, from_us: u64, is_included: impl Fn(&Operation) -> bool) -> Sample {
+    fn of(context: &Context, from_us: u64) -> Sample {
         // No answer is due from a server that is removed, or has not joined.
         let is_due = |operation: &&Operation| {
             let server = context.history.asked.server(operation);
@@ -32,7 +28,7 @@ impl Sample {
         let operations = || {
             context
                 .own_ops()
-                .filter(|it| it.called_us >= from_us && is_included(it))
+                .filter(|it| it.called_us >= from_us)
                 .filter(is_due)
         };
         Sample {
@@ -50,7 +46,6 @@ impl Sample {
         Sample::of(
             context,
             healed_us + recovery_us.max(end_us.saturating_sub(healed_us) / 2),
-            |_| true,
         )
     }
 
@@ -95,25 +90,4 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
         );
     }
     Some(findings.finish(sample.operations, sample.describe()))
-}
-
-pub(super) fn note(context: &Context) -> Option<String> {
-    let first = context.injections.iter().find(|it| it.was_attempted())?;
-    let (before, after) = (
-        Sample::of(context, 0, |it| it.returned_us < first.begun_us()),
-        Sample::after_recovery(context),
-    );
-    // The errors of a slow recovery end before the traffic does.
-    let end_us = context.own_ops().next_back()?.called_us;
-    let last = Sample::of(context, after.from_us.midpoint(end_us), |_| true);
-    let has_risen = |sample: &Sample| sample.rate() >= before.rate() + MIN_NOTED_RISE;
-    let is_notable = after.errors >= MIN_NOTED_ERRORS && has_risen(&after) && has_risen(&last);
-    (is_notable && context.plan.expect.error_rate.is_none()).then(|| {
-        format!(
-            "{}, against {} of {} before the first fault; `expect: {{error_rate: 5%}}` sets a limit",
-            after.describe(),
-            before.errors,
-            before.operations
-        )
-    })
 }

@@ -1,0 +1,98 @@
+//! Finds the requests that got nothing although they provably could have: for a free lock, or from a queue in which an element waited.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use paxosctl_judge::workloads::{OpKind, Operation};
+
+use super::context::Context;
+use super::error_rate::is_error;
+use crate::workload::interner::ValueId;
+use crate::workload::{Model, Outcome};
+
+/// One lock or queue. Only the requests after its first success count.
+pub(super) struct IdleKey<'a> {
+    pub key: ValueId,
+    pub served: Vec<&'a Operation>,
+    pub unserved: Vec<&'a Operation>,
+}
+
+pub(super) fn find<'a>(context: &Context<'a>) -> Vec<IdleKey<'a>> {
+    let mut by_key: BTreeMap<ValueId, Vec<&Operation>> = BTreeMap::new();
+    if matches!(context.plan.workload, Model::Mutex | Model::Queue) {
+        for operation in &context.history.asked.operations {
+            by_key.entry(operation.key).or_default().push(operation);
+        }
+    }
+    let keys = by_key.into_iter().map(|(key, operations)| {
+        let (mut served, mut unserved) = match context.plan.workload {
+            Model::Mutex => of_lock(context, &operations),
+            _ => of_queue(&operations),
+        };
+        served.retain(|operation| !context.workload.is_final(operation));
+        let first_us = served.first().map_or(u64::MAX, |first| first.returned_us);
+        unserved.retain(|it| it.called_us >= first_us && !context.workload.is_final(it));
+        IdleKey {
+            key,
+            served,
+            unserved,
+        }
+    });
+    keys.filter(|idle| !idle.unserved.is_empty()).collect()
+}
+
+type Requests<'a> = (Vec<&'a Operation>, Vec<&'a Operation>);
+
+/// A lock is free from its holder's successful release until the next request that is not known to have failed.
+fn of_lock<'a>(context: &Context, operations: &[&'a Operation]) -> Requests<'a> {
+    let (mut served, mut refused) = (Vec::<&Operation>::new(), Vec::<&Operation>::new());
+    let (mut holders, mut free_us) = (BTreeMap::new(), u64::MAX);
+    for &operation in operations {
+        match (operation.function, operation.outcome) {
+            (OpKind::Acquire, Outcome::Fail) => {
+                let is_free = holders.is_empty() && operation.called_us >= free_us;
+                refused.extend((is_free && !is_error(context, operation)).then_some(operation));
+            }
+            (OpKind::Acquire, outcome) => {
+                while refused
+                    .pop_if(|it| it.returned_us >= operation.called_us)
+                    .is_some()
+                {}
+                if outcome != Outcome::Ok {
+                    break;
+                }
+                holders.insert(operation.process, operation);
+                served.push(operation);
+            }
+            (_, Outcome::Ok) => {
+                // Whoever held the lock before this holder asked for it has lost it.
+                if let Some(own) = holders.remove(&operation.process) {
+                    holders.retain(|_, other| other.returned_us >= own.called_us);
+                    free_us = operation.returned_us;
+                }
+            }
+            _ => {}
+        }
+    }
+    (served, refused)
+}
+
+/// Only the elements that were delivered in the end count, since a lost element waits nowhere. Each dequeue with an unknown outcome
+/// may have taken one.
+fn of_queue<'a>(operations: &[&'a Operation]) -> Requests<'a> {
+    let of = |function| (operations.iter().copied()).filter(move |it| it.function == function);
+    let served = Vec::from_iter(of(OpKind::Dequeue).filter(|it| it.is_ok() && !it.value.is_null()));
+    let mut delivered = BTreeSet::new();
+    let taken = of(OpKind::Dequeue).filter(|it| match it.outcome {
+        Outcome::Ok => !it.value.is_null() && delivered.insert(it.value),
+        outcome => outcome != Outcome::Fail,
+    });
+    let taken_us = Vec::from_iter(taken.map(|dequeue| dequeue.called_us));
+    let added = of(OpKind::Enqueue).filter(|it| it.is_ok() && delivered.contains(&it.value));
+    let mut added_us = Vec::from_iter(added.map(|enqueue| enqueue.returned_us));
+    added_us.sort_unstable();
+    let until = |times_us: &[u64], at_us| times_us.partition_point(|it| *it <= at_us);
+    let empty = of(OpKind::Dequeue).filter(|it| it.is_ok() && it.value.is_null());
+    let unserved =
+        empty.filter(|it| until(&added_us, it.called_us) > until(&taken_us, it.returned_us));
+    (served, unserved.collect())
+}

@@ -1,0 +1,462 @@
+//! The closing phase: retries each service that worked earlier and failed at the end of the traffic. docs/checks.md defines it.
+//!
+//! Each kind of service has a control, so that a failure has only one explanation. Keys and locks are retried through new client
+//! processes on all servers, since the plan's clients may be left on followers. A client process is retried only with an operation that
+//! its server answers in the roll call.
+
+mod error_rate;
+mod retries;
+mod services;
+
+use std::collections::BTreeMap;
+
+use nix::sys::signal::Signal;
+use paxosctl_engine::external::check::is_error_response;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::plan::probe::Target;
+use paxosctl_engine::saved::record::{Fact, LastingErrors, Retries, Service, StuckClient};
+use paxosctl_engine::system::ClientRoute;
+use paxosctl_engine::under_test::{ClosingStep, Observation};
+use paxosctl_engine::workload::{OpKind, Operation};
+
+use super::client::OP_TIMEOUT;
+use super::node_map::READER;
+use super::roll_call::MIN_FINAL_TIME;
+use super::server::Server;
+use super::worker::Completion;
+use super::{ExternalBackend, OpSource};
+use crate::clock::monotonic;
+use error_rate::{CumulativeSum, FIRST_OPERATIONS, LoadErrors, Route};
+use retries::Round;
+use services::Services;
+
+#[derive(Debug, Default)]
+pub(super) struct Closing {
+    /// Whether the plan allows operations beyond the roll call.
+    may_retry: bool,
+    are_clients_pinned: bool,
+    has_faulted: bool,
+    has_killed_founder: bool,
+    services: Services,
+    loads: BTreeMap<String, LoadErrors>,
+    /// The resumed loads whose rate is not back yet.
+    resumed: BTreeMap<String, CumulativeSum>,
+    /// The step in progress, or the last one.
+    step: Option<ClosingStep>,
+    round: Option<Round>,
+    /// The routes that the roll call has shown to work.
+    controls: Vec<Route>,
+    /// The failures of clients, which stand if a second roll call confirms their controls.
+    failed_clients: Vec<(Vec<Route>, Fact)>,
+    stuck: Vec<StuckClient>,
+}
+
+impl Closing {
+    pub fn new(plan: &Plan) -> Closing {
+        let route = plan.system.description().map(|it| it.client_route(&[]));
+        Closing {
+            may_retry: plan.probe != Some(false),
+            are_clients_pinned: route == Some(ClientRoute::Assigned),
+            ..Closing::default()
+        }
+    }
+
+    pub fn note_load(&mut self, name: &str) {
+        self.loads.insert(name.to_owned(), LoadErrors::default());
+    }
+
+    pub fn note_fault(&mut self) {
+        self.has_faulted = true;
+    }
+
+    pub fn invoke(&mut self, operation: &Operation) {
+        self.services.invoke(operation);
+    }
+
+    /// Whether the final reads are over. Later operations stay out of the history.
+    pub fn is_after_history(&self) -> bool {
+        self.step.is_some_and(|step| step != ClosingStep::Consumers)
+    }
+
+    /// An operation of this kind that has succeeded for the plan's clients.
+    pub fn served(&self, is_write: bool) -> Option<&Operation> {
+        self.services.served(is_write).filter(|_| self.may_retry)
+    }
+}
+
+impl ExternalBackend {
+    /// Notes the operations that have completed, and sends the retries that are due.
+    pub(super) fn pump_closing(&mut self) {
+        let (since, mut completions) = (self.time_origin(), Vec::new());
+        (self.closing.stuck.iter_mut()).for_each(|stuck| stuck.is_silent = false);
+        for worker in self.clients.iter_mut().chain(&mut self.probe.worker) {
+            worker.client.track_stuck(since, &mut self.closing.stuck);
+            if !worker.completions.is_empty() {
+                completions.push((
+                    worker.client.name.clone(),
+                    std::mem::take(&mut worker.completions),
+                ));
+            }
+        }
+        for (client, completions) in completions {
+            (completions.into_iter()).for_each(|done| self.note_completion(&client, done));
+        }
+        self.count_first_answers();
+        self.send_retries();
+        // No plan has asked the other servers to survive that.
+        if self.closing.has_killed_founder {
+            self.inbox
+                .retain(|seen| !matches!(seen, Observation::Died { .. }));
+        }
+    }
+
+    fn note_completion(&mut self, client: &str, done: Completion) {
+        let is_write = !done.operation.only_reads();
+        let route = self.route(done.server.as_deref(), is_write);
+        let closing = &mut self.closing;
+        closing
+            .round
+            .iter_mut()
+            .for_each(|round| round.complete(&done));
+        if let Some(load) = closing.loads.get_mut(client) {
+            // Few clients mark an abort as such, and its rate depends on the latency.
+            let is_error = done.is_error
+                && (done.operation.function != OpKind::Txn
+                    || is_error_response(OpKind::Cas, done.outcome, done.error.as_deref()));
+            load.record(route, is_error, closing.has_faulted);
+            load.last_error = done
+                .error
+                .clone()
+                .filter(|_| is_error)
+                .or(load.last_error.take());
+            let sum = closing.resumed.get_mut(client);
+            if closing.controls.contains(&route) && sum.is_some_and(|sum| sum.add(is_error)) {
+                closing.resumed.remove(client);
+            }
+        }
+        match client {
+            _ if closing.is_after_history() => {}
+            READER => closing.services.complete_final_read(done),
+            // The probe's elements wait like any others, but its own key is no service.
+            _ if client == self.probe.name && done.operation.function != OpKind::Enqueue => {}
+            _ => closing.services.complete(client, done),
+        }
+    }
+
+    /// The server counts only for a client that cannot choose another.
+    fn route(&self, server: Option<&str>, is_write: bool) -> Route {
+        let server = server.filter(|_| self.closing.are_clients_pinned);
+        let index = server.and_then(|server| self.servers.iter().position(|it| it.name == server));
+        (index.map(|index| index as u16), is_write)
+    }
+
+    /// Whether a server need not answer after the run: it was removed, has exited, or needs an operator.
+    pub(super) fn is_exempt(&self, index: usize) -> bool {
+        let server = &self.servers[index];
+        self.needs_operator(index) || !server.is_up(None) || self.map.absent.contains(&server.name)
+    }
+
+    pub(super) fn needs_operator(&self, index: usize) -> bool {
+        (self.servers[index].spec.options.needs_operator && self.closing.has_faulted)
+            || self.has_disk_error(index)
+    }
+
+    /// Whether the plan has left every member able to work. Otherwise any key may depend on a server that is not.
+    fn are_members_able(&self) -> bool {
+        let is_member = |server: &str| !self.map.absent.iter().any(|absent| absent == server);
+        let layout = &self.map.layout;
+        (0..self.servers.len())
+            .all(|index| !self.is_exempt(index) || !is_member(&self.servers[index].name))
+            && (!layout.is_structured || layout.has_quorums(is_member))
+    }
+
+    /// Whether a client's server is required to serve. An unknown server may be any.
+    fn is_required(&self, server: Option<&str>) -> bool {
+        let servers = (0..self.servers.len())
+            .filter(|index| server.is_none_or(|it| it == self.servers[*index].name));
+        !servers.into_iter().any(|index| self.is_exempt(index))
+    }
+
+    /// The routes on which a new client process has been served.
+    fn controls(&self) -> Vec<Route> {
+        let mut controls = Vec::new();
+        for attendance in &self.roll_call.servers {
+            let server = attendance.server.as_deref();
+            for (answers, is_write) in [(&attendance.read, false), (&attendance.write, true)] {
+                let route = self.route(server, is_write);
+                // A client that chooses among the servers may have chosen a removed one.
+                if answers.after && self.is_required(route.0.and(server)) {
+                    controls.push(route);
+                }
+            }
+        }
+        controls
+    }
+
+    /// The clients that have a failing process or a risen error rate.
+    fn failing_clients(&self) -> Vec<String> {
+        let closing = &self.closing;
+        let risen = closing
+            .loads
+            .iter()
+            .filter(|(_, load)| load.has_risen(&|_| true));
+        let clients = closing
+            .services
+            .failing_processes()
+            .map(|process| process.client);
+        let clients = clients.chain(risen.map(|(name, _)| name.clone()));
+        clients
+            .filter(|client| closing.may_retry && *client != self.probe.name)
+            .collect()
+    }
+
+    /// Advances a step, and returns whether it goes on. `is_late` says whether its time limit has passed.
+    pub(super) fn advance_closing(&mut self, step: ClosingStep, is_late: bool) -> bool {
+        if self.closing.step.replace(step) != Some(step) {
+            self.begin_step_of_closing(step);
+        }
+        let goes_on = match step {
+            ClosingStep::Servers => self.last_roll_call(is_late),
+            ClosingStep::StuckClients => {
+                !is_late && self.stuck_clients().any(|stuck| stuck.is_silent)
+            }
+            _ => self.is_retrying(is_late),
+        };
+        if !goes_on {
+            self.end_step_of_closing(step);
+        }
+        goes_on
+    }
+
+    fn begin_step_of_closing(&mut self, step: ClosingStep) {
+        let may_retry = self.closing.may_retry && self.are_members_able();
+        let mut round = Round::new();
+        match step {
+            ClosingStep::Consumers if may_retry => {
+                for (service, dequeue, consumers) in self.closing.services.stalled_queues() {
+                    let mut consumers = consumers.to_vec();
+                    consumers.retain(|(client, process)| self.has_process(client, *process));
+                    round.add(service, &[dequeue], &consumers);
+                }
+            }
+            ClosingStep::Keys => {
+                let mut keys = self.closing.services.failing_keys();
+                keys.retain(|_| may_retry);
+                let failing = self.failing_clients();
+                if self.prepare_last_roll_call(!failing.is_empty()) || !keys.is_empty() {
+                    // A server may take only one connection at a time.
+                    (self.clients).retain(|it| {
+                        failing.contains(&it.client.name) || it.client.has_stuck_process()
+                    });
+                }
+                let lanes = if keys.is_empty() {
+                    Vec::new()
+                } else {
+                    self.start_askers()
+                };
+                for (service, operation) in keys {
+                    round.add(service, &[operation], &lanes);
+                }
+            }
+            ClosingStep::Clients if may_retry => self.begin_client_retries(&mut round),
+            ClosingStep::Takeover if self.closing.may_retry && self.can_take_over() => {
+                let is_write = matches!(self.roll_call_targets()[..], [Target::Write(_), ..]);
+                let operations = self.roll_call_ops(is_write);
+                let mut lanes = self.start_askers();
+                // The first server may answer before it dies.
+                lanes.retain(|(client, lane)| {
+                    self.lane_server(client, *lane).as_ref() != Some(&self.servers[0].name)
+                });
+                self.servers[0].signal(None, Signal::SIGKILL);
+                self.closing.has_killed_founder = true;
+                round.add(Service::Takeover, &operations, &lanes);
+            }
+            _ => return,
+        }
+        self.closing.round = Some(round);
+    }
+
+    fn has_process(&self, client: &str, process: usize) -> bool {
+        let mut workers = self.clients.iter();
+        workers.any(|worker| worker.client.name == client && worker.client.has_process(process))
+    }
+
+    /// Whether the servers that have joined are a quorum without the first.
+    fn can_take_over(&self) -> bool {
+        let is_member = |server: &&Server| !self.map.absent.contains(&server.name);
+        let others = self.servers.iter().skip(1).filter(is_member);
+        let running = Vec::from_iter(others.filter(|it| it.is_up(None)).map(|it| &*it.name));
+        match self.map.layout.is_structured {
+            true => self
+                .map
+                .layout
+                .has_quorums(|server| running.contains(&server)),
+            false => 2 * running.len() > self.servers.iter().filter(is_member).count(),
+        }
+    }
+
+    /// The operations of the roll call that write, or those that read.
+    fn roll_call_ops(&mut self, is_write: bool) -> Vec<Operation> {
+        let targets = self.roll_call_targets().into_iter();
+        let targets = targets.filter(|target| matches!(target, Target::Write(_)) == is_write);
+        targets
+            .filter_map(|target| self.probe.roll_call_op(target))
+            .collect()
+    }
+
+    fn begin_client_retries(&mut self, round: &mut Round) {
+        let controls = self.controls();
+        for failing in Vec::from_iter(self.closing.services.failing_processes()) {
+            let mut operations = self.roll_call_ops(failing.is_write);
+            operations.retain(|operation| operation.function == failing.function);
+            if controls.contains(&self.route(failing.server.as_deref(), failing.is_write))
+                && self.has_process(&failing.client, failing.process)
+            {
+                let service = Service::Client {
+                    client: failing.client.clone(),
+                    server: failing.server,
+                    function: failing.function,
+                    is_write: failing.is_write,
+                };
+                round.add(service, &operations, &[(failing.client, failing.process)]);
+            }
+        }
+        let is_due = |route| controls.contains(&route);
+        for worker in &mut self.clients {
+            if let OpSource::Load(load) = &mut worker.source
+                && let Some(errors) = self.closing.loads.get_mut(&worker.client.name)
+                && errors.has_risen(&is_due)
+            {
+                load.resume(monotonic(), FIRST_OPERATIONS);
+                (self.closing.resumed).insert(worker.client.name.clone(), errors.resume(&is_due));
+            }
+        }
+        self.closing.controls = controls;
+    }
+
+    /// Sends the retries that are due. Only the dequeues before the final reads enter the history.
+    fn send_retries(&mut self) {
+        let is_recorded = !self.closing.is_after_history();
+        let (now, Some(round)) = (
+            monotonic().saturating_sub(self.time_origin()),
+            &mut self.closing.round,
+        ) else {
+            return;
+        };
+        round.advance(|sender, operation| {
+            let mut workers = self.clients.iter_mut().chain(&mut self.probe.worker);
+            let worker = workers.find(|worker| worker.client.name == sender.client)?;
+            let session = worker.client.aim_at_process(sender.process)?;
+            let (id, operation) = (
+                self.numbers.next_id(),
+                self.probe.ops.renew(operation.clone()),
+            );
+            let call = worker.call((id, session), &operation, now, &mut self.numbers);
+            if is_recorded {
+                self.closing.services.invoke(&operation);
+                self.inbox.push(call);
+            }
+            worker.client.submit(id, session, operation);
+            worker.client.flush();
+            Some(id)
+        });
+    }
+
+    fn is_retrying(&mut self, is_late: bool) -> bool {
+        let Some(round) = &mut self.closing.round else {
+            return false;
+        };
+        if self
+            .probe
+            .worker
+            .as_ref()
+            .is_some_and(|worker| !worker.client.has_started())
+        {
+            round.progress_at = monotonic();
+        }
+        // A client's first retry may have to time out on a dead connection.
+        let is_client_step = self.closing.step == Some(ClosingStep::Clients);
+        let least = MIN_FINAL_TIME + OP_TIMEOUT * u32::from(is_client_step);
+        let is_over = is_late && monotonic() >= round.progress_at + least;
+        if is_over || !(round.is_open() || !self.closing.resumed.is_empty()) {
+            // A dequeue in flight may take an element, which the final reads would miss.
+            return round.is_waiting() && !self.closing.is_after_history();
+        }
+        self.send_retries();
+        true
+    }
+
+    fn end_step_of_closing(&mut self, step: ClosingStep) {
+        if step == ClosingStep::Takeover {
+            self.stop_askers();
+        }
+        for retries in self
+            .closing
+            .round
+            .take()
+            .into_iter()
+            .flat_map(Round::finish)
+        {
+            self.record_retries(retries);
+        }
+        match step {
+            ClosingStep::Clients => self.end_client_retries(),
+            ClosingStep::Servers => {
+                let controls = self.controls();
+                for (routes, fact) in std::mem::take(&mut self.closing.failed_clients) {
+                    if routes.iter().all(|route| controls.contains(route)) {
+                        self.report_fact(fact);
+                    }
+                }
+            }
+            ClosingStep::StuckClients => {
+                self.stop_askers();
+                for stuck in Vec::from_iter(self.stuck_clients()) {
+                    self.report_fact(Fact::StuckClient(stuck));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn record_retries(&mut self, retries: Retries) {
+        match &retries.service {
+            Service::Client {
+                server, is_write, ..
+            } if !retries.has_recovered => {
+                let route = self.route(server.as_deref(), *is_write);
+                (self.closing.failed_clients).push((vec![route], Fact::Retries(retries)));
+            }
+            _ => self.report_fact(Fact::Retries(retries)),
+        }
+    }
+
+    fn end_client_retries(&mut self) {
+        (self.clients.iter_mut()).for_each(|worker| worker.source = OpSource::default());
+        let closing = &mut self.closing;
+        let is_due = |route| closing.controls.contains(&route);
+        for client in std::mem::take(&mut closing.resumed).into_keys() {
+            let load = &closing.loads[&client];
+            let errors = LastingErrors {
+                earlier: load.earlier(&is_due),
+                latest: load.latest(&is_due),
+                error: load.last_error.clone(),
+                client,
+            };
+            if errors.latest.exceeds(errors.earlier) {
+                (closing.failed_clients)
+                    .push((closing.controls.clone(), Fact::LastingErrors(errors)));
+            }
+        }
+        if !closing.failed_clients.is_empty() {
+            self.repeat_roll_call();
+        }
+    }
+
+    /// The replaced processes. No answer is due from one whose server is not required.
+    fn stuck_clients(&self) -> impl Iterator<Item = StuckClient> {
+        let due = self.closing.stuck.iter();
+        due.filter(|stuck| self.is_required(stuck.server.as_deref()))
+            .cloned()
+    }
+}
