@@ -135,22 +135,28 @@ fn simulate(flaw: &str, seconds: u64, servers: u8, rest: &str) -> Value {
     require(&[Need::Hosts]);
     let env = json!({"NAME": "{name}", "PRIMARY": "{s1.ip}:7000", "FLAW": flaw, "SECONDS": seconds.to_string()});
     let clients = match flaw {
-        "client" => json!({"run": role("hanging_client"), "env": env}),
+        "client" | "lock" => json!({"run": role("hanging_client"), "env": env}),
         _ => json!({"speaks": "lines"}),
     };
     let (workload, load) = match flaw {
-        "lock" => ("mutex", "keys: 3"),
+        "lock" => ("mutex", "keys: 3, arrivals: poisson"),
         "consumers" => ("queue", "mix: {enqueue: 1, dequeue: 1}"),
         _ => ("register", "keys: 8, mix: {read: 1, write: 1}"),
     };
     let servers_of_system =
         json!({"start": role("flawed_store"), "ready": {"tcp": 7000}, "env": env, "within": "12s"});
     let system = json!({"name": "flawed", "servers": servers_of_system, "clients": clients, "workloads": [workload]});
+    // A linearizable queue may not answer that it is empty.
+    let claim = if flaw == "consumers" {
+        "durable"
+    } else {
+        "linearizable"
+    };
     let workdir = Workdir::new();
     workdir.write_file(
         "plan.yaml",
         &format!(
-            "version: 1\nsystem: {system}\nworkload: {workload}\ncluster: {{servers: {servers}}}\n\
+            "version: 1\nsystem: {system}\nworkload: {workload}\nclaims: {claim}\ncluster: {{servers: {servers}}}\n\
              traffic: [{{at: 0s, for: 6s, load: {{clients: 3, rate: 30/s, {load}}}}}]\n{rest}"
         ),
     );

@@ -84,21 +84,22 @@ fn stubborn_client() {
 
 #[apply(simulated!)]
 fn a_client_that_resolves_only_once_is_caught() {
-    for (settle, code, key) in [("1s", 1, "reasons"), ("20s", 0, "notes")] {
+    // Without retries, the traffic must outlast the limit.
+    for (keys, text) in [
+        ("settle: 1s\nprobe: false", "load1 did not reach s1"),
+        ("settle: 10s", "a process of load1 on s1"),
+    ] {
         let workdir = plan(false, "");
         let mut system = register::description();
         system["clients"] = json!({"run": format!("env SERVER={{server:7000}} {}", register::role("stubborn_client"))});
-        let text = format!(
-            "version: 1\nsystem: {system}\ncluster: {{servers: 3}}\nsettle: {settle}\n\
-             faults: [{{at: 500ms, new_address: s1, restart_after: 200ms}}]\n\
+        let yaml = format!(
+            "version: 1\nsystem: {system}\ncluster: {{servers: 3}}\n{keys}\n\
+             faults: [{{at: 2s, new_address: s1, restart_after: 200ms}}]\n\
              traffic: [{{at: 0s, for: 8s, load: {{clients: 3, rate: 9/s, mix: {{read: 1, write: 1}}}}}}]\n"
         );
-        workdir.write_file("plan.yaml", &text);
-        let result = run(&workdir, code);
-        assert!(
-            result[key].to_string().contains("load1 did not reach s1"),
-            "{result}"
-        );
+        workdir.write_file("plan.yaml", &yaml);
+        let result = run(&workdir, 1);
+        assert!(result["reasons"].to_string().contains(text), "{result}");
     }
 }
 

@@ -19,8 +19,8 @@ fn ask(server: &str, request: &Value) -> io::Result<Value> {
     Ok(serde_json::from_str(&line)?)
 }
 
-/// A set or a queue on the first member, to which the others forward. If `BUG` is `snapshot`, a server that joins misses the elements so far, and if
-/// it is `mute`, it refuses every request.
+/// A set or a queue on the first member, to which the others forward while it runs. If `BUG` is `snapshot`, a server that joins misses the elements so far, and if
+/// it is `mute`, it refuses every request. If it is `outsider`, no server takes over.
 #[apply(role!)]
 fn growing_set() {
     let [members, bug] = ["MEMBERS", "BUG"].map(|name| env::var(name).expect("a setting"));
@@ -40,10 +40,11 @@ fn growing_set() {
     let serve = |mut stream: &TcpStream| -> io::Result<()> {
         for line in BufReader::new(stream).lines() {
             let request: Value = serde_json::from_str(&line?)?;
+            let forwarded = (!is_primary && !has_bug("mute")).then(|| ask(primary, &request));
             let mut response = if has_bug("mute") {
                 json!({"type": "fail", "error": "catching up"})
-            } else if !is_primary {
-                ask(primary, &request)?
+            } else if let Some(response) = forwarded.filter(|it| it.is_ok() || bug == "outsider") {
+                response?
             } else if request["f"] == "read" {
                 json!({"type": "ok", "value": *elements.lock().expect("not poisoned")})
             } else {
@@ -178,15 +179,17 @@ fn the_silence_of_the_only_new_server_needs_a_digest() {
 
 #[apply(simulated!)]
 fn servers_that_only_forward_do_not_confirm_their_join() {
-    let result = run(&plan("none", 1, GROWTH), 0);
+    let result = run(&plan("outsider", 1, GROWTH), 4);
     assert!(
-        result["notes"].to_string().contains("is not confirmed"),
+        result
+            .to_string()
+            .contains("after the first server was killed"),
         "{result}"
     );
 
     let faults =
         "{at: 200ms, do: {add: s2}}, {at: 400ms, do: {add: s3}}, {at: 2s, pause: s1, for: 12s}";
-    let workdir = plan("none", 1, faults);
+    let workdir = plan("outsider", 1, faults);
     edit_plan(&workdir, "for: 3s, load", "for: 16s, load");
     let result = run(&workdir, 4);
     assert!(result.to_string().contains("join-unconfirmed"), "{result}");

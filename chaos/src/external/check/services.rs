@@ -82,11 +82,16 @@ pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) 
                 truncate(&sanitize(error), MAX_CHARS)
             )
         });
+        let limit_us = match record.fact {
+            // More time does not make up for the errors of an overloaded machine.
+            Fact::LastingErrors(_) => record.at_us.saturating_sub(healed_us) / 4 * 3,
+            _ => 0,
+        };
         failures.push(Failure {
             message: message + &error.unwrap_or_default(),
             server,
             period_us: (healed_us, record.at_us),
-            limit_us: micros(context.plan.settle),
+            limit_us: limit_us.max(micros(context.plan.settle)),
         });
     }
     if failures.is_empty() {

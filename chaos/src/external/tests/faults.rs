@@ -70,7 +70,7 @@ pub(super) fn kill(run: &mut SyntheticRun) {
     kill_during(run, &["s1"], 300..500);
 }
 
-pub(super) fn kill_during(run: &mut SyntheticRun, servers: &[&str], millis: std::ops::Range<u64>) {
+fn kill_during(run: &mut SyntheticRun, servers: &[&str], millis: std::ops::Range<u64>) {
     let nodes = Vec::from_iter(servers.iter().map(|&server| server.to_owned()));
     run.plan.faults = vec![fault(parse_spec(&format!("kill: [{}]", nodes.join(", "))))];
     let exited = nodes.iter().cloned().map(|node| NodeChange::Exited {

@@ -2,25 +2,21 @@
 
 use paxosctl_faults::link::{LinkFault, Rule, Side};
 
-use super::faults::{add_action, kill, kill_during};
+use super::faults::{add_action, kill};
 use super::{SyntheticRun, synthetic_run};
 use crate::saved::history::{FaultStep, Line};
-use crate::saved::record::{Digests, Removal, ShardDigests};
+use crate::saved::record::{Digests, Fact, Record, Removal, Retries, Service, ShardDigests};
 use crate::saved::result::Verdict;
 use crate::system::Claim;
 use crate::under_test::{Action, NodeChange};
-use crate::workload::{Model, Outcome};
+use crate::workload::Model;
 
 /// A run in which the servers beyond `members` were added at once, and no response names its server.
 fn growth(members: u16) -> SyntheticRun {
-    growth_with(members, "")
-}
-
-fn growth_with(members: u16, operations: &str) -> SyntheticRun {
     let appends = (1..90).map(|number| format!("ann {number}0..{number}5 append {number}\n"));
     let all = Vec::from_iter(1..=90);
     let script = format!(
-        "{}{operations}\nann 4500..4505 append 90\nfinal 5000\nbob 5010..5020 read {all:?}",
+        "{}ann 4500..4505 append 90\nfinal 5000\nbob 5010..5020 read {all:?}",
         String::from_iter(appends)
     );
     let mut run = synthetic_run(Model::Log, Claim::Linearizable, &script);
@@ -58,6 +54,17 @@ fn print_digests(run: &mut SyntheticRun, digests: [&str; 3]) {
     }));
 }
 
+fn take_over(run: &mut SyntheticRun, has_recovered: bool) {
+    let fact = Fact::Retries(Retries {
+        service: Service::Takeover,
+        attempts: 1,
+        has_recovered,
+        error: None,
+    });
+    let at_us = 5_100_000;
+    run.lines.push(Line::Record(Record { at_us, fact }));
+}
+
 /// `None` if the run is inconclusive for lack of evidence. Otherwise the servers that a note calls unchecked.
 fn unchecked(members: u16, change: impl FnOnce(&mut SyntheticRun)) -> Option<String> {
     let mut run = growth(members);
@@ -79,7 +86,11 @@ fn unchecked(members: u16, change: impl FnOnce(&mut SyntheticRun)) -> Option<Str
 #[test]
 fn growth_from_one_member_needs_evidence() {
     assert_eq!(unchecked(1, |_| {}), None);
-    assert_eq!(unchecked(1, |run| name_server(run, Some("s1"))), None);
+    assert_eq!(unchecked(1, |run| take_over(run, false)), None);
+    // A server outside the cluster may forward requests.
+    for server in ["s1", "s2"] {
+        assert_eq!(unchecked(1, |run| name_server(run, Some(server))), None);
+    }
     for digests in [["", "", ""], ["7", "-", "-"], ["-", "7", "7"]] {
         assert_eq!(unchecked(1, |run| print_digests(run, digests)), None);
     }
@@ -105,7 +116,7 @@ fn the_initial_state_and_the_leader_probe_are_no_evidence() {
 #[test]
 fn one_piece_of_evidence_suffices_and_the_other_servers_are_noted() {
     for (actual, expected) in [
-        (unchecked(1, |run| name_server(run, Some("s2"))), "s3"),
+        (unchecked(1, |run| take_over(run, true)), "s2, s3"),
         (unchecked(1, |run| print_digests(run, ["7"; 3])), ""),
         (unchecked(1, kill), "s2, s3"),
         (unchecked(2, |_| {}), "s3"),
@@ -146,38 +157,6 @@ fn service_without_the_first_server_is_evidence_only_if_nobody_can_reach_it() {
             }
         };
         assert_eq!(unchecked(1, cut).as_deref(), expected, "{peer}");
-    }
-}
-
-#[test]
-fn answers_alone_do_not_outweigh_a_failed_takeover() {
-    let inconclusive = "have served a client while the first server was out";
-    let noted = "the join of s2 is not confirmed";
-    for (down, times, failing_server, expected) in [
-        (&["s1"][..], "3100..3105!", "s2", inconclusive),
-        (&["s1"], "2900..3900!", "s2", noted),
-        (&["s1"], "4100..4105!", "s2", noted),
-        (&["s1"], "3100..3105!", "s1", noted),
-        (&["s1", "s3"], "3100..3105!", "s2", noted),
-        (&["s1"], "3100..4200", "s2", inconclusive),
-        (&["s1"], "3900..4200", "s2", noted),
-    ] {
-        let all = Vec::from_iter(1..90);
-        let mut run = growth_with(
-            1,
-            &format!("ann 1500..1505! append 98\nann {times} read {all:?}"),
-        );
-        for line in &mut run.lines {
-            if let Line::Return(response) = line {
-                let has_failed = response.outcome == Outcome::Fail;
-                response.server = Some(if has_failed { failing_server } else { "s2" }.to_owned());
-            }
-        }
-        kill_during(&mut run, down, 1_000..4_000);
-        let result = run.check();
-        let text = format!("{:?} {:?}", result.reasons, result.notes);
-        assert!(text.contains(expected), "{down:?} {times}: {text}");
-        assert_eq!(result.verdict == Verdict::Pass, expected == noted, "{text}");
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::faults::add_action;
 use super::{SyntheticRun, synthetic_run};
 use crate::saved::history::{FaultStep, Line};
-use crate::saved::record::{ClientOutage, SidecarState};
+use crate::saved::record::{ClientOutage, ErrorCount, Fact, LastingErrors, Record, SidecarState};
 use crate::saved::result::{Outcome, RunResult};
 use crate::system::Claim;
 use crate::under_test::{Action, NodeChange};
@@ -313,29 +313,44 @@ fn the_probe_times_a_recovery_and_satisfies_no_requirement_on_traffic() {
 }
 
 #[test]
-fn a_lasting_rise_of_the_error_rate_is_noted_and_can_be_limited() {
+fn the_error_rate_after_the_last_heal_can_be_limited() {
     // The heal is at 2 s, so the rate counts from 7 s on.
-    for (errors, limit, is_noted, expected) in [
-        ("2000..12000/200", 0.3, true, "violated"),
-        ("2000..12000/200", 0.34, true, "holds"),
-        ("2000..6900/200", 0.0, false, "holds"),
-        ("2000..9000/200", 0.1, false, "violated"),
-        ("0..12000/200", 0.3, false, "violated"),
+    for (errors, limit, expected) in [
+        ("2000..12000/200", 0.3, "violated"),
+        ("2000..12000/200", 0.34, "holds"),
+        ("2000..6900/200", 0.0, "holds"),
+        ("2000..9000/200", 0.1, "violated"),
+        ("0..12000/200", 0.3, "violated"),
     ] {
         let mut run = run_of(&format!(
             "kill s3 1000..2000; bob@s2 0..12000/100 write; ann@s1 {errors} write!"
         ));
-        let notes = run.check().notes;
-        assert_eq!(
-            notes.iter().any(|it| it.contains("error_rate")),
-            is_noted,
-            "{errors}: {notes:?}"
-        );
         run.plan.expect.error_rate = Some(limit);
         assert_eq!(
             summary(&run.check(), "error-rate"),
             expected,
             "{errors}, {limit}"
+        );
+    }
+}
+
+#[test]
+fn a_lasting_rise_of_the_error_rate_must_be_significant() {
+    let count = |errors, operations| ErrorCount { operations, errors };
+    for (earlier, expected) in [(count(0, 40), "violated"), (count(0, 4), "inconclusive")] {
+        let mut run = run_of("bob@s2 0..2000/100 write");
+        let fact = Fact::LastingErrors(LastingErrors {
+            client: "bob".to_owned(),
+            earlier,
+            latest: count(200, 600),
+            error: None,
+        });
+        let at_us = 2_000_000;
+        run.lines.push(Line::Record(Record { at_us, fact }));
+        let result = run.check();
+        assert!(
+            summary(&result, "settled").starts_with(expected),
+            "{result:?}"
         );
     }
 }
