@@ -19,8 +19,8 @@ pub enum Claim {
     Isolation(Level),
     /// Durable, and each session sees operations in some order.
     Ordered(SessionOrder),
-    /// For a queue: durable, but an element may be delivered more than once. For `kafka`: a record may be stored
-    /// more than once.
+    /// For a queue: durable, but an element may be delivered more than once. For a set, a log or `kafka`: it may
+    /// be stored more than once.
     AtLeastOnce,
     /// For a lock: two clients may both believe that they hold it, but the later holder has the higher fencing token.
     Fenced,
@@ -81,7 +81,7 @@ impl Claim {
             Claim::Durable => !model.has_transactions() && model != Model::Mutex,
             Claim::Isolation(_) => model.has_transactions(),
             Claim::Ordered(_) => SessionOrder::supports(model),
-            Claim::AtLeastOnce => matches!(model, Model::Queue | Model::Stream),
+            Claim::AtLeastOnce => model.is_collection() || model == Model::Stream,
             Claim::Fenced => model == Model::Mutex,
         }
     }

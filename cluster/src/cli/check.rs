@@ -240,7 +240,7 @@ impl CheckArgs {
     pub fn validate_claim(&self, model: HistoryModel) -> Result<(), String> {
         let (claim, models) = match self.claims {
             Some(claim @ Claim::Ordered(_)) => (claim, "register, cas-register, set and log"),
-            Some(claim @ Claim::AtLeastOnce) => (claim, "queue and kafka"),
+            Some(claim @ Claim::AtLeastOnce) => (claim, "set, log, queue and kafka"),
             Some(claim @ Claim::Fenced) => (claim, "mutex, fenced-mutex and the other locks"),
             _ => return Ok(()),
         };

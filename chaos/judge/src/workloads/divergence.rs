@@ -4,6 +4,7 @@
 //! alternate do: if they return v, w, v and w in this order, no late write explains them. A run records a second
 //! round of final reads for this purpose.
 
+use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use super::context::Context;
@@ -88,13 +89,14 @@ fn final_reads(context: &Context) -> Vec<(ValueId, Reads)> {
     keys
 }
 
-/// A hash that is equal for equivalent values: the order of elements and empty accounts do not count. `None` for a
-/// value that does not show the state, such as the length of a log.
+/// A hash that is equal for equivalent values: the order of elements and empty accounts do not count, and duplicates in a
+/// set or a log are left to `doubled`. `None` for a value that does not show the state, such as the length of a log.
 fn fingerprint(context: &Context, value: ValueId) -> Option<u64> {
     let values = &context.history.values;
     Some(match context.model {
         Model::Set | Model::Log | Model::ListAppend if value.is_null() => 0,
-        Model::Set | Model::Log | Model::ListAppend => sum_of_hashes(values.list(value)?),
+        Model::Set | Model::Log => sum_of_hashes(HashSet::<_>::from_iter(values.list(value)?)),
+        Model::ListAppend => sum_of_hashes(values.list(value)?),
         Model::Counter if value.is_null() => 0,
         Model::Counter => value.as_int()?.cast_unsigned(),
         Model::Bank => {

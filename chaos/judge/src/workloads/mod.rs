@@ -139,12 +139,12 @@ fn session_checks(context: &Context, order: SessionOrder) -> Vec<Checked> {
     checks
 }
 
-/// Checks a queue that may deliver an element more than once, but must deliver it: where only an indeterminate dequeue
+/// Checks a set, a log or a queue that may repeat an element. A queue must deliver it: where only an indeterminate dequeue
 /// explains a missing element, `lost` is inconclusive.
 pub fn check_at_least_once(context: &Context, workload: &Workload) -> Vec<Checked> {
     let mut checks = match workload {
+        Workload::Planned(Model::Set) | Workload::Foreign(_) => check(context, workload),
         Workload::Planned(_) => builtin_checks(context, Claim::AtLeastOnce),
-        Workload::Foreign(_) => check(context, workload),
     };
     checks.retain(|found| found.property != "doubled");
     checks

@@ -37,7 +37,7 @@ pub(crate) fn deciding_checks(model: Model, claim: Claim) -> Vec<&'static str> {
         (Model::Mutex, Claim::Linearizable) => "exclusive",
         (Model::Mutex, _) => "fencing",
         (Model::Set, Claim::Linearizable) => return vec!["linearizable", "removals"],
-        (Model::Set, Claim::Durable) => return vec!["lost", "removals"],
+        (Model::Set, Claim::Durable | Claim::AtLeastOnce) => return vec!["lost", "removals"],
         (Model::Register | Model::Log, Claim::Linearizable) => "linearizable",
         (Model::Queue | Model::Counter, Claim::Linearizable) => return vec!["stale", "lost"],
         (_, Claim::Ordered(SessionOrder::Session)) => {

@@ -218,11 +218,13 @@ pub fn bugs(model: Model) -> Vec<Bug> {
             bugs
         }
         Model::Set | Model::Log => {
+            let mut exactly_once = super::claims::claims(model);
+            exactly_once.retain(|claim| *claim != Claim::AtLeastOnce);
             let mut bugs = session_bugs(model);
             bugs.extend([
                 lost(),
                 failed_but_applied(ALL),
-                duplicated(ALL),
+                duplicated(&exactly_once),
                 diverged(),
                 stale(linearizable),
             ]);

@@ -41,7 +41,7 @@ pub fn implies(model: Model, stronger: Claim, weaker: Claim) -> bool {
         (Claim::Ordered(Sequential), Claim::Ordered(Session | Only(_))) => true,
         (Claim::Ordered(Session), Claim::Ordered(Only(_))) => true,
         // `durable` orders the writes of a register and the entries of a log by time. A set has no order.
-        (Claim::Ordered(_), Claim::Durable) => model == Model::Set,
+        (Claim::Ordered(_), Claim::Durable | Claim::AtLeastOnce) => model == Model::Set,
         (Claim::Isolation(stronger), Claim::Isolation(weaker)) => stronger.includes(weaker),
         _ => false,
     }

@@ -41,7 +41,7 @@ pub enum StoreKind {
     Snapshot,
     /// A lock that may expire while its holder runs, with fencing tokens.
     Lease,
-    /// A queue that may deliver an element again.
+    /// A queue that may deliver an element again, or a set or a log that may store its latest elements again.
     Redelivering,
 }
 
@@ -89,7 +89,7 @@ impl StoreKind {
                 vec![level("strong-snapshot-isolation")]
             }
             (StoreKind::Lease, Mutex) => vec![Claim::Fenced],
-            (StoreKind::Redelivering, Queue) => vec![Claim::AtLeastOnce],
+            (StoreKind::Redelivering, Queue | Set | Log) => vec![Claim::AtLeastOnce],
             _ => return None,
         })
     }
@@ -216,6 +216,23 @@ impl Store {
             self.kind == StoreKind::Redelivering && operation.function == OpKind::Dequeue;
         if may_redeliver && rng.random_ratio(1, 4) {
             effect.appends.clear();
+        }
+        if let [(key, _)] = &effect.appends[..]
+            && self.kind == StoreKind::Redelivering
+            && matches!(operation.function, OpKind::Add | OpKind::Append)
+            && self.model != Model::Queue
+            && rng.random_ratio(1, 4)
+        {
+            // In a set, an older element may have been removed since.
+            let older = if self.model == Model::Log {
+                self.list(view, key)
+            } else {
+                Vec::new()
+            };
+            let batch = older[older.len().saturating_sub(2)..].iter();
+            let mut again = Vec::from_iter(batch.map(|value| (key.clone(), value.clone())));
+            again.extend(effect.appends.clone());
+            effect.appends.extend(again);
         }
         Ok(effect)
     }
