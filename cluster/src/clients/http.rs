@@ -191,6 +191,10 @@ impl HttpApi {
                 },
             },
             404 | 410 if reads => return Ok(None),
+            // This is no acknowledgement: a replica that lags has nothing to delete, and replicates nothing.
+            404 | 410 if matches!(operation, "delete" | "remove") => {
+                OpError::Rejected(describe(" (already absent)"))
+            }
             // The request must be repeated elsewhere, so this server did not execute it.
             307 | 308 => OpError::Failed(describe(&format!(" redirects to {location}"))),
             // The redirect may point to the result of an executed request.
@@ -464,6 +468,22 @@ mod tests {
                 assert_eq!(outcome(&write), written, "{status}");
                 assert_eq!(outcome(&Action::Dequeue), taken, "{status}");
             }
+        }
+    }
+
+    #[test]
+    fn a_deletion_that_finds_nothing_is_refused() {
+        let api = HttpApi::new(api(&[])).expect("an API");
+        let response = HttpResponse {
+            status: 404,
+            location: None,
+            body: Default::default(),
+        };
+        for action in [Action::Delete, Action::Remove(json!(1))] {
+            let outcome = api.outcome(&action, &response);
+            assert!(
+                matches!(outcome, Err(OpError::Rejected(text)) if text.contains("already absent"))
+            );
         }
     }
 
