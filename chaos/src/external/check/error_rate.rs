@@ -25,6 +25,9 @@ const MIN_RECOVERED: usize = 100;
 /// The longest error text that is quoted or searched, in characters.
 pub(super) const MAX_CHARS: usize = 200;
 
+/// The phrase by which a client declares that a deletion found nothing.
+const ALREADY_ABSENT: &str = "already absent";
+
 /// Lower-case fragments of errors that mean an abort, whatever the operation. The codes are Maelstrom's.
 const ABORTS: [&str; 9] = [
     "abort",
@@ -155,6 +158,13 @@ fn describe_unwritten(context: &Context, key: ValueId, attempt: &Operation) -> S
     )
 }
 
+/// Whether a client declared that a deletion found nothing to delete.
+pub(super) fn found_nothing(context: &Context, operation: &Operation) -> bool {
+    let values = &context.history.asked.values;
+    operation.outcome == Outcome::Fail
+        && (values.display_plain(operation.error, MAX_CHARS)).contains(ALREADY_ABSENT)
+}
+
 /// [`is_error_response`], for an operation of the history.
 pub(super) fn is_error(context: &Context, operation: &Operation) -> bool {
     let values = &context.history.asked.values;
@@ -173,6 +183,7 @@ pub fn is_error_response(function: OpKind, outcome: Outcome, error: Option<&str>
         ..Failures::default()
     };
     match outcome {
+        Outcome::Fail if error.is_some_and(|error| error.contains(ALREADY_ABSENT)) => false,
         Outcome::Fail => failure.errors(error.unwrap_or_default(), 1) > 0,
         outcome => outcome != Outcome::Ok,
     }
@@ -187,7 +198,7 @@ fn of_all_operations(context: &Context, faults_us: Vec<(u64, u64)>) -> Option<St
         let may_be_refused = may_be_refused(operation.function);
         total += 1;
         unconditional += u64::from(!may_be_refused);
-        if operation.is_ok() {
+        if operation.is_ok() || found_nothing(context, operation) {
             continue;
         }
         let failures = failures.entry(operation.error).or_insert(Failures {

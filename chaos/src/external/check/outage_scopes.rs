@@ -132,6 +132,7 @@ impl Collector<'_> {
             // A healthy system may hold these until something arrives.
             OpKind::Dequeue | OpKind::Poll if operation.is_ok() => false,
             _ if is_slow || operation.is_ok() => is_slow,
+            _ if error_rate::found_nothing(self.context, operation) => false,
             OpKind::Cas => !values
                 .display_plain(operation.error, MAX_CHARS)
                 .to_lowercase()

@@ -200,7 +200,8 @@ pub(super) fn errors(context: &Context) -> Vec<ErrorRow> {
     let history = context.history;
     let mut times = BTreeMap::new();
     for operation in &history.asked.operations {
-        let is_refusal = operation.function == OpKind::Cas && operation.outcome == Outcome::Fail;
+        let is_refusal = operation.function == OpKind::Cas && operation.outcome == Outcome::Fail
+            || super::error_rate::found_nothing(context, operation);
         if !operation.error.is_null() && !is_refusal && !context.is_probe(operation) {
             let client = history.asked.client_index(operation);
             *times.entry((client, operation.error)).or_default() += 1;

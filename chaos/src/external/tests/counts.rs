@@ -179,6 +179,8 @@ fn refusals_are_responses_and_other_failures_are_errors() {
         (Register, ("!", cas), "it is 1", Pass),
         (Register, ("!", cas), "error 22: expected 7", Pass),
         (Register, ("!", "write x 2"), "deadlock detected", Pass),
+        (Register, ("!", "delete x"), "404 (already absent)", Pass),
+        (Register, ("!", "delete x"), "404", Inconclusive),
         (Mutex, ("!", acquire), "another holds the lock", Pass),
         (Register, ("!", cas), "Connection refused", Inconclusive),
         (
