@@ -2,6 +2,7 @@
 
 use super::{Lint, Plan};
 use crate::fault::new_address::NEW_ADDRESS;
+use crate::system::Description;
 
 impl Plan {
     /// The number of servers that are members at the start.
@@ -22,16 +23,27 @@ impl Plan {
     }
 }
 
+impl Description {
+    /// Whether nodes are given the IP addresses of their peers, which are wrong after a move. A system may still learn the new ones.
+    pub(crate) fn fixes_addresses(&self) -> bool {
+        self.lists.values().any(|list| list.each.contains("{ip}"))
+            || serde_json::to_string(self).is_ok_and(|text| text.contains(".ip}"))
+    }
+
+    /// A file that holds a server's first address for good.
+    pub(crate) fn file_with_own_address(&self) -> Option<String> {
+        let mut files = self.server_specs().flat_map(|spec| spec.files_once);
+        files
+            .find(|file| file.text.contains("{ip}"))
+            .map(|file| file.path)
+    }
+}
+
 /// Warns of a new address that the description cannot follow.
 pub(super) fn lint(plan: &Plan) -> Option<Lint> {
     let description = plan.system.description()?;
     let fault = plan.faults.iter().find(|it| *it.spec.kind == NEW_ADDRESS)?;
-    let names_address = description
-        .lists
-        .values()
-        .any(|it| it.each.contains("{ip}"))
-        || serde_json::to_string(description).is_ok_and(|text| text.contains(".ip}"));
-    names_address.then(|| Lint {
+    description.fixes_addresses().then(|| Lint {
         line: fault.line,
         message: format!(
             "the description of {} gives servers the IP addresses of their peers, so they may not find a server that has moved",

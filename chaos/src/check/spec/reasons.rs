@@ -23,6 +23,8 @@ reasons! {
         "Compare the pointer with the quoted body; it has no wildcards. If the pointer is right, the data may be lost: let the load read before the first fault.";
     SidecarExited "sidecar-exited" "A time limit was missed while a sidecar was down."
         "Find the cause of the exit in the sidecar's log.";
+    FixedAddresses "fixed-addresses" "A server moved, and its peers were given its old address."
+        "Write `{name_or_ip}` for `{ip}` in the description's lists and advertised addresses.";
     Deviation "deviation" "A step waited for another, so the run did not follow its plan."
         "Leave more time between the steps that the report names, or let one follow the other with `when: {after: NAME}`.";
     OmittedFault "omitted-fault" "The violated check may depend on a planned fault that was not injected."

@@ -2,6 +2,7 @@
 
 mod ports;
 
+use crate::fault::new_address::NEW_ADDRESS;
 use crate::fault::{
     ErrorLocation, FaultEffect, FaultKind, FaultSpec, ParamSpec, ParamType, ParamValue, Params,
     Selector, SelectorKind,
@@ -18,7 +19,7 @@ impl Lowering {
         kind: &'static FaultKind,
         entry: &RawEntry,
     ) -> Option<FaultSpec> {
-        self.check_disk(kind, entry.key.span);
+        self.check_available(kind, entry.key.span);
         let (on, params) = match kind.target {
             SelectorKind::Modes => (self.modes(entry), Some(kind.default_params())),
             SelectorKind::Step => return self.step(kind, entry),
@@ -182,8 +183,20 @@ impl Lowering {
         is_valid.then_some(all)
     }
 
-    /// Rejects a disk fault in a plan with `disk: plain`.
-    pub(super) fn check_disk(&mut self, kind: &FaultKind, span: SourceSpan) {
+    /// Rejects a disk fault in a plan with `disk: plain`, and a new address for servers that would keep their old one.
+    pub(super) fn check_available(&mut self, kind: &FaultKind, span: SourceSpan) {
+        if *kind == NEW_ADDRESS
+            && let Some(description) = self.system.as_ref().and_then(|system| system.description())
+            && let Some(file) = description.file_with_own_address()
+        {
+            let message = format!(
+                "the servers of {} cannot move: `files_once` keeps their first address in {file}",
+                description.name
+            );
+            let help = "write {name_or_ip} for {ip} there, or remove the fault";
+            self.errors
+                .error_with_help(span, paxosctl_text::sanitize(&message), help);
+        }
         if let Some((DiskKind::Plain, plain)) = self.disk
             && kind.default_effect().is_disk_fault()
         {

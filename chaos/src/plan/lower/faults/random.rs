@@ -159,7 +159,7 @@ impl Lowering {
                     );
                 }
                 Some(kind) => {
-                    self.check_disk(kind, node.span);
+                    self.check_available(kind, node.span);
                     kinds.push(kind);
                     if spare.is_some_and(|spare| !kind.is_possible(servers, spare)) {
                         self.reject_impossible(node.span, kind);
