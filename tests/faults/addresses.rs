@@ -62,6 +62,16 @@ fn a_peer_that_resolves_only_once_is_caught() {
     );
 }
 
+#[apply(simulated!)]
+fn a_peer_that_was_given_an_old_address_is_not_accused() {
+    let workdir = plan(false, TWO_MOVE);
+    let text = std::fs::read_to_string(workdir.path().join("plan.yaml")).expect("the plan");
+    let fixed = text.replace("{servers:7001}", "{s1.ip}:7001,{s2.ip}:7001,{s3.ip}:7001");
+    workdir.write_file("plan.yaml", &fixed);
+    let reasons = run(&workdir, 4)["reasons"].to_string();
+    assert!(reasons.contains("names servers by IP address"), "{reasons}");
+}
+
 /// A client of the register that resolves its server only once.
 #[apply(role!)]
 fn stubborn_client() {
@@ -150,17 +160,21 @@ fn a_fault_that_no_lookup_meets_is_inconclusive() {
 }
 
 #[apply(fast!)]
-fn a_description_with_the_addresses_of_peers_gets_a_warning() {
+fn a_description_with_the_addresses_of_peers_gets_a_warning_or_is_refused() {
     let workdir = Workdir::new();
-    for (system, is_warned) in [("redis", true), ("etcd", false)] {
+    for (system, servers, code, is_warned) in [
+        ("redis", 3, 2, true),
+        ("redis-cluster", 6, 0, true),
+        ("etcd", 3, 0, false),
+    ] {
         let plan = format!(
-            "version: 1\nsystem: {system}\ncluster: {{servers: 3}}\ntraffic: [{{at: 0s, for: 2s, load: {{clients: 1}}}}]\n\
+            "version: 1\nsystem: {system}\ncluster: {{servers: {servers}}}\ntraffic: [{{at: 0s, for: 2s, load: {{clients: 1}}}}]\n\
              faults: [{{at: 1s, new_address: s2}}]\n"
         );
         workdir.write_file("plan.yaml", &plan);
         let output = workdir.run(&["validate", "plan.yaml"]);
         assert_eq!(
-            output.expect_code(0).stderr.contains("{name_or_ip}"),
+            output.expect_code(code).stderr.contains("{name_or_ip}"),
             is_warned,
             "{output:?}"
         );

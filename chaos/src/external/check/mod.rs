@@ -16,6 +16,7 @@ mod error_rate;
 mod events;
 mod expected_read;
 mod fault_impact;
+mod fixed_addresses;
 mod forbidden_events;
 mod growth;
 mod idle_keys;
@@ -116,6 +117,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         let conclusion = Conclusion::Inconclusive(FailedFast);
         checks.push(CheckResult::new("settled", conclusion, reason.to_owned()));
     }
+    doubts.extend(fixed_addresses::doubts(context, &checks));
     doubts.extend(omitted_faults::doubts(context, &checks));
     doubts.extend(unmatched_answer::doubts(context, &checks));
     let mut faults = check::fault_rows(context, context);
