@@ -208,3 +208,20 @@ fn fail_read_reaches_a_file_that_is_open_and_cached() {
     machine.disk.set_faults(&HostFaults::default());
     assert_eq!(machine.run_shell("cat x"), "data\n");
 }
+
+/// The file stays open, and so keeps its pages. The writes end in a cached page, in one that is not cached, and beyond the end.
+#[apply(fast!)]
+fn a_refused_write_cannot_be_read_back() {
+    let mut machine = DiskHost::new();
+    machine.run_shell("head -c 10000 /dev/zero >x; exec 3<x; sleep 600 &");
+    let probability_ppm = 1_000_000;
+    inject(
+        &machine,
+        HostFault::Io(IoFault::WriteError { probability_ppm }),
+    );
+    for bytes in [9000, 100, 4096, 20_000] {
+        let write = format!("yes | dd of=x bs={bytes} count=1 iflag=fullblock conv=notrunc");
+        let out = machine.run_shell(&format!("{write} 2>/dev/null || tr -d '\\0' <x | wc -c"));
+        assert_eq!(out, "0\n", "{bytes}");
+    }
+}

@@ -1,8 +1,11 @@
 //! A FUSE directory in which no writer can destroy or split the lines of another.
 //!
 //! Every write is appended to a file in the backing directory, whatever its offset, before it is answered. Truncation,
-//! removal and renaming succeed, but leave the backing files alone. While one open file has written half a line, the
+//! removal and renaming succeed, but leave the backing files alone. While one writer has written half a line, the
 //! writes of the others go to further backing files, called *lanes*: `1.NAME`, `2.NAME`.
+//!
+//! The files discourage buffering, since a killed process takes its buffers with it. Their block size is one byte, which glibc
+//! takes as the size of a stream's buffer. They also claim to be terminals, for which musl and Python flush each line.
 
 use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
@@ -12,13 +15,12 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::PathBuf;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::thread;
 
 use nix::errno::Errno;
 use nix::libc;
 use nix::unistd::{getegid, geteuid};
-use paxosctl_sim::guest;
 
+use super::evictor::spawn_service;
 use super::fuse_protocol::{self, Attributes, FuseOp, ROOT, Request, Response};
 use super::inodes::errno;
 use crate::sandbox::uid_map::id_inside;
@@ -51,8 +53,8 @@ struct Lane {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LaneEnd {
     LineFeed,
-    /// Half a line, written through this open handle.
-    Reserved(u64),
+    /// Half a line, which only its writer continues.
+    Reserved(Writer),
     /// Half a line whose writer has closed the file. The next writer continues it.
     Released,
 }
@@ -67,22 +69,26 @@ pub(crate) fn serve(backing: PathBuf, fuse: OwnedFd) -> io::Result<Receiver<io::
         last_handle: 0,
         failures,
     };
-    let run = move || dir.run(&File::from(fuse));
-    match guest::is_simulated() {
-        true => guest::spawn_device(run),
-        false => drop(
-            thread::Builder::new()
-                .name("append-only".into())
-                .spawn(run)?,
-        ),
-    }
+    spawn_service("append-only", move || dir.run(&File::from(fuse)))?;
     Ok(receiver)
 }
 
-/// The file handle of a write or a release, which directly follows the request's header.
-fn file_handle(request: &[u8]) -> u64 {
-    let handle = request.get(40..).and_then(<[u8]>::first_chunk);
-    handle.copied().map_or(0, u64::from_ne_bytes)
+/// An open file in one process. Processes that inherit a stream write their lines in several parts, at the same time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Writer {
+    handle: u64,
+    lock_owner: u64,
+}
+
+impl Writer {
+    /// Reads the fields of a write request. A release has its handle at the same offset.
+    fn of(request: &[u8]) -> Writer {
+        let [handle, lock_owner] = [40, 64].map(|offset| {
+            let field = request.get(offset..).and_then(<[u8]>::first_chunk);
+            field.copied().map_or(0, u64::from_ne_bytes)
+        });
+        Writer { handle, lock_owner }
+    }
 }
 
 impl AppendOnlyDir {
@@ -105,13 +111,18 @@ impl AppendOnlyDir {
                 continue;
             }
             response.reset();
-            let result = self.handle(&request, file_handle(bytes), &mut response);
+            let result = self.handle(&request, Writer::of(bytes), &mut response);
             // The caller may be gone.
             let _ = fuse.write(response.finish(request.unique, result));
         }
     }
 
-    fn handle(&mut self, request: &Request, handle: u64, out: &mut Response) -> Result<(), Errno> {
+    fn handle(
+        &mut self,
+        request: &Request,
+        writer: Writer,
+        out: &mut Response,
+    ) -> Result<(), Errno> {
         let node = request.node;
         match request.call {
             FuseOp::Init {
@@ -139,7 +150,7 @@ impl AppendOnlyDir {
             }
             FuseOp::Open | FuseOp::OpenDir => self.open(out),
             FuseOp::Write { bytes, .. } => {
-                let written = self.file(node)?.write(handle, bytes);
+                let written = self.file(node)?.write(writer, bytes);
                 self.report(written)?;
                 out.count(bytes.len() as u32);
             }
@@ -148,7 +159,9 @@ impl AppendOnlyDir {
                 out.fill_with(length as usize, |bytes| file.read_at(bytes, offset))
                     .map_err(errno)?;
             }
-            FuseOp::Release => self.file(node)?.release(handle),
+            FuseOp::Release => self.file(node)?.release(writer.handle),
+            FuseOp::Ioctl { is_terminal_query } if is_terminal_query => _ = out.bytes(&[0; 16]),
+            FuseOp::Ioctl { .. } => return Err(Errno::ENOTTY),
             FuseOp::Unlink { name } => drop(self.names.remove(name)),
             FuseOp::Rename { name, to_name, .. } => {
                 let node = self.names.remove(name).ok_or(Errno::ENOENT)?;
@@ -210,6 +223,7 @@ impl AppendOnlyDir {
             metadata: metadata?,
             times: Default::default(),
             links: 1,
+            block_size: (node != ROOT).then_some(1),
             user: id_inside(geteuid().as_raw()),
             group: id_inside(getegid().as_raw()),
         })
@@ -217,9 +231,9 @@ impl AppendOnlyDir {
 }
 
 impl LineFile {
-    fn write(&mut self, handle: u64, bytes: &[u8]) -> io::Result<()> {
+    fn write(&mut self, writer: Writer, bytes: &[u8]) -> io::Result<()> {
         let lanes = || self.lanes.iter();
-        let own = lanes().position(|lane| lane.end == LaneEnd::Reserved(handle));
+        let own = lanes().position(|lane| lane.end == LaneEnd::Reserved(writer));
         let free = || lanes().position(|lane| !matches!(lane.end, LaneEnd::Reserved(_)));
         let index = own.or_else(free).unwrap_or(self.lanes.len());
         if index == self.lanes.len() {
@@ -232,15 +246,16 @@ impl LineFile {
         lane.open()?.write_all(bytes)?;
         lane.end = match bytes.ends_with(b"\n") {
             true => LaneEnd::LineFeed,
-            false => LaneEnd::Reserved(handle),
+            false => LaneEnd::Reserved(writer),
         };
         Ok(())
     }
 
     fn release(&mut self, handle: u64) {
-        let mut lanes = self.lanes.iter_mut();
-        if let Some(lane) = lanes.find(|lane| lane.end == LaneEnd::Reserved(handle)) {
-            lane.end = LaneEnd::Released;
+        for lane in &mut self.lanes {
+            if matches!(lane.end, LaneEnd::Reserved(writer) if writer.handle == handle) {
+                lane.end = LaneEnd::Released;
+            }
         }
     }
 
@@ -282,12 +297,17 @@ mod tests {
             name: "out".into(),
             lanes: vec![Lane::new(dir.path().join("out"))],
         };
-        for (handle, text) in [(1, "a"), (2, "b"), (1, "a\n"), (2, "b\n"), (2, "c")] {
-            file.write(handle, text.as_bytes()).expect("a write");
+        let writer = |lock_owner| Writer {
+            handle: 1,
+            lock_owner,
+        };
+        for (process, text) in [(1, "a"), (2, "b"), (1, "a\n"), (2, "b\n"), (2, "c")] {
+            file.write(writer(process), text.as_bytes())
+                .expect("a write");
         }
-        file.release(2);
+        file.release(1);
         file.end_released_lines().expect("a write");
-        file.write(3, b"d\n").expect("a write");
+        file.write(writer(3), b"d\n").expect("a write");
         let read = |name| fs::read_to_string(dir.path().join(name)).expect("a lane");
         assert_eq!([read("out"), read("1.out")], ["aa\nc\nd\n", "bb\n"]);
     }

@@ -235,7 +235,13 @@ impl FileSystem {
                 strip_setuid: strips,
                 sync_mode: safe,
             } => {
-                let count = self.write(node, offset, bytes, strips)?;
+                let stored = self.write(node, offset, bytes, strips);
+                let refused = offset + stored.unwrap_or(0) as u64..offset + bytes.len() as u64;
+                // A mapped page whose writeback fails stays in the cache, as on any disk.
+                if !refused.is_empty() && safe != SyncMode::Mapped && stored != Err(BLOCKED) {
+                    out.evict(node, refused);
+                }
+                let count = stored?;
                 if safe == SyncMode::SyncFollows {
                     let range = offset..offset + count as u64;
                     (self.sync_writes).wrote(request.thread, node, range, written);
@@ -281,7 +287,7 @@ impl FileSystem {
                 return Err(Errno::EINVAL);
             }
             FuseOp::Interrupt | FuseOp::Destroy => {}
-            FuseOp::Other => return Err(Errno::ENOSYS),
+            FuseOp::Ioctl { .. } | FuseOp::Other => return Err(Errno::ENOSYS),
         }
         Ok(())
     }
@@ -398,6 +404,7 @@ impl FileSystem {
             node,
             times: self.inodes.timestamps.for_inode(node, &found),
             links: names as u32,
+            block_size: None,
             user: map_id(found.uid() == geteuid().as_raw(), self.owner.user),
             group: map_id(found.gid() == getegid().as_raw(), self.owner.group),
             metadata: found,

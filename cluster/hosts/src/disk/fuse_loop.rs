@@ -20,6 +20,7 @@ use paxosctl_faults::host::ActiveDiskFaults;
 use paxosctl_faults::monotonic;
 
 use super::Disk;
+use super::evictor::Evictor;
 use super::filesystem::{BLOCKED, FileSystem};
 use super::fuse_protocol::{self, FuseOp, Response};
 use super::global_sync::{GlobalSync, Tickets};
@@ -33,7 +34,8 @@ const IDLE_POLL_MS: u16 = 1000;
 /// A mounted file system.
 pub struct Mount {
     store: Arc<Mutex<FileSystem>>,
-    fuse: File,
+    fuse: Arc<File>,
+    evictor: Evictor,
     /// Held by the thread that reads requests.
     reader: Mutex<()>,
     /// Number of threads waiting to become the reader.
@@ -62,9 +64,11 @@ pub fn serve(
     fuse: OwnedFd,
     on_unmount: impl Fn() + Send + Sync + 'static,
 ) -> io::Result<Weak<Mount>> {
+    let fuse = Arc::new(File::from(fuse));
     let mount = Arc::new(Mount {
         store: Arc::clone(store),
-        fuse: fuse.into(),
+        evictor: Evictor::start(Arc::clone(&fuse))?,
+        fuse,
         reader: Mutex::new(()),
         waiting: AtomicUsize::new(0),
         pending: Mutex::default(),
@@ -258,7 +262,10 @@ impl Mount {
 
     fn reply(&self, response: &mut Response, unique: u64, result: Result<(), Errno>) {
         let notice = response.take_notice();
-        let mut fuse = &self.fuse;
+        if let Some(eviction) = response.take_eviction() {
+            self.evictor.evict(eviction);
+        }
+        let mut fuse = &*self.fuse;
         // The caller may be gone, so ignore write errors.
         let _ = notice.map(|notice| fuse.write(&notice));
         let _ = fuse.write(response.finish(unique, result));

@@ -181,6 +181,10 @@ pub enum FuseOp<'a> {
     Interrupt,
     /// The file system is unmounted.
     Destroy,
+    Ioctl {
+        /// Whether it is one of the requests by which C libraries recognize a terminal.
+        is_terminal_query: bool,
+    },
     /// An unsupported operation, for which the kernel uses its fallback.
     Other,
 }
@@ -406,6 +410,14 @@ fn parse_op(operation: u32, node: u64, mut rest: Cursor<'_>) -> Option<FuseOp<'_
             rest.u32()?;
             FuseOp::TmpFile { mode: rest.u32()? }
         }
+        39 => {
+            rest.bytes(12)?;
+            let request = rest.u32()?;
+            let queries = [libc::TCGETS, libc::TCGETS2, libc::TIOCGWINSZ];
+            FuseOp::Ioctl {
+                is_terminal_query: queries.iter().any(|query| *query as u32 == request),
+            }
+        }
         _ => FuseOp::Other,
     })
 }
@@ -443,6 +455,8 @@ pub struct Attributes {
     pub times: [super::inodes::Timestamp; 3],
     /// Link count.
     pub links: u32,
+    /// Replaces the block size of `metadata`.
+    pub block_size: Option<u32>,
     /// The owner's IDs inside the host.
     pub user: u32,
     pub group: u32,

@@ -14,6 +14,7 @@ mod data_ops;
 mod diff;
 mod dir_ops;
 mod durability;
+mod evictor;
 mod filesystem;
 mod fsync_scope;
 mod fuse_loop;

@@ -22,6 +22,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_faults::{Hold, monotonic};
 use paxosctl_sim::guest::{self, Caller};
 
+use super::evictor::Evictor;
 use super::filesystem::{BLOCKED, FileSystem};
 use super::fuse_protocol::{self, FuseOp, Request, Response};
 use super::observer::{FileEvent, Observer};
@@ -80,7 +81,8 @@ pub(super) fn serve(store: Arc<Mutex<FileSystem>>, fuse: OwnedFd) -> io::Result<
     fcntl(&fuse, FcntlArg::F_SETFL(OFlag::O_NONBLOCK | OFlag::O_RDWR))?;
     let fuse = Arc::new(File::from(fuse));
     spin_lock(&store).device = Some(Arc::clone(&fuse));
-    guest::spawn_device(move || Device::default().run(&store, &fuse));
+    let evictor = Evictor::start(Arc::clone(&fuse))?;
+    guest::spawn_device(move || Device::default().run(&store, &fuse, &evictor));
     Ok(())
 }
 
@@ -146,7 +148,7 @@ struct Device {
 }
 
 impl Device {
-    fn run(&mut self, store: &Mutex<FileSystem>, mut fuse: &File) {
+    fn run(&mut self, store: &Mutex<FileSystem>, mut fuse: &File, evictor: &Evictor) {
         let (mut bytes, mut response) = (vec![0; fuse_protocol::MAX_REQUEST], Response::default());
         loop {
             let _ = poll(
@@ -176,6 +178,9 @@ impl Device {
                 matches!(request.call, FuseOp::Forget(_) | FuseOp::Interrupt)
             }) && let Some(unique) = bytes.get(8..).and_then(<[u8]>::first_chunk)
             {
+                if let Some(eviction) = response.take_eviction() {
+                    evictor.evict(eviction);
+                }
                 let _ = response.take_notice().map(|notice| fuse.write(&notice));
                 let _ = fuse.write(response.finish(u64::from_ne_bytes(*unique), result));
             }

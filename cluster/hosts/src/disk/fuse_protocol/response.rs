@@ -1,5 +1,6 @@
 //! Encodes the responses of the FUSE protocol.
 
+use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 
@@ -15,6 +16,8 @@ pub struct Response {
     bytes: Vec<u8>,
     /// A notification to send to the kernel before the response.
     notice: Option<[u8; 40]>,
+    /// A notification that evicts pages, and so may block until the response is sent.
+    eviction: Option<[u8; 40]>,
 }
 
 impl Response {
@@ -22,6 +25,7 @@ impl Response {
     pub fn reset(&mut self) {
         self.bytes.clear();
         self.bytes.resize(HEADER_LEN, 0);
+        self.eviction = None;
     }
 
     /// Fills in the header and returns the serialized response. An error discards the body.
@@ -46,6 +50,18 @@ impl Response {
         // A negative offset invalidates only the attributes, not the page cache.
         bytes[24..32].copy_from_slice(&(-1_i64).to_ne_bytes());
         self.notice = Some(bytes);
+    }
+
+    /// Has a range of a file evicted from the page cache before the response.
+    pub fn evict(&mut self, node: u64, range: Range<u64>) {
+        let mut bytes = eviction_notice(node);
+        bytes[24..32].copy_from_slice(&range.start.to_ne_bytes());
+        bytes[32..].copy_from_slice(&(range.end - range.start).to_ne_bytes());
+        self.eviction = Some(bytes);
+    }
+
+    pub fn take_eviction(&mut self) -> Option<[u8; 40]> {
+        self.eviction.take()
     }
 
     pub fn take_notice(&mut self) -> Option<[u8; 40]> {
@@ -111,6 +127,7 @@ impl Response {
             metadata: found,
             times,
             links: names,
+            block_size,
             user,
             group,
         } = attributes;
@@ -123,7 +140,8 @@ impl Response {
         }
         self.u32(found.mode()).u32(*names).u32(*user).u32(*group);
         self.u32(found.rdev() as u32);
-        self.u32(found.blksize() as u32).u32(0);
+        self.u32(block_size.unwrap_or(found.blksize() as u32))
+            .u32(0);
     }
 
     pub fn opened(&mut self, handle: u64, flags: u32) {
