@@ -7,6 +7,7 @@ mod disk;
 mod error;
 #[cfg(feature = "images")]
 pub mod image;
+mod line_buffering;
 mod net;
 pub mod process;
 mod program;
@@ -49,6 +50,7 @@ pub use tracer::{ClockCoverage, ClockSet, ClockSetting};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::disk::{copy_as_own, release_killed_threads};
+    pub use crate::line_buffering::line_buffered_channel;
     pub use crate::net::dns::{Directory, LookupFault, LookupHits};
     pub use crate::net::network::{address_of, set_directory, take_lookup_hits};
 }

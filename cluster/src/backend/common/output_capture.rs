@@ -168,7 +168,18 @@ impl OutputCapture {
     /// # Errors
     /// The pipe or the thread cannot be created.
     pub fn start(log: Arc<OutputLog>, wanted: Vec<String>) -> io::Result<(OutputCapture, OwnedFd)> {
-        let (pipe, end) = pipe2(OFlag::O_CLOEXEC)?;
+        OutputCapture::start_on(pipe2(OFlag::O_CLOEXEC)?, log, wanted)
+    }
+
+    /// Like [`OutputCapture::start`], on the reading and the writing end of any channel.
+    ///
+    /// # Errors
+    /// The thread cannot be created.
+    pub fn start_on(
+        (pipe, end): (OwnedFd, OwnedFd),
+        log: Arc<OutputLog>,
+        wanted: Vec<String>,
+    ) -> io::Result<(OutputCapture, OwnedFd)> {
         fcntl(&pipe, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
         let longest = wanted.iter().map(String::len).max().unwrap_or(0);
         let wanted = wanted.iter().map(|text| without_escapes(text.as_bytes()));
@@ -207,11 +218,12 @@ impl OutputCapture {
     /// Returns when everything printed so far is in the file.
     pub fn drain(&self) {
         let mut state = lock(&self.0.state);
-        // A pipe holds one chunk. Do not wait for a program that keeps printing.
-        for _ in 0..2 {
-            if !matches!(state.copy(&self.0.pipe), Ok(1..)) {
-                return;
-            }
+        // A channel holds about one chunk. Do not wait for a program that keeps printing.
+        let mut copied = 0;
+        while copied < 2 * CHUNK_BYTES
+            && let Ok(count @ 1..) = state.copy(&self.0.pipe)
+        {
+            copied += count;
         }
     }
 }

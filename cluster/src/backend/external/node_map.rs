@@ -12,7 +12,7 @@ use paxosctl_engine::name::client_dir_name;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::schedule;
 use paxosctl_engine::system::{
-    Claim, Command, Description, Host as Place, Layout, Placeholders, Release,
+    Claim, Command, Description, EventSource, Host as Place, Layout, Placeholders, Release,
 };
 
 use paxosctl_engine::workload::Model;
@@ -95,6 +95,8 @@ pub struct NodeMap {
     pub(super) newcomers: Vec<String>,
     /// Whether nodes find each other through the name server.
     pub(super) uses_names: bool,
+    /// Whether servers are made to flush each line, because the plan forbids a text that could stay in their buffers.
+    pub(super) flushes_lines: bool,
     /// The additional names of each server and sidecar.
     aliases: BTreeMap<String, Vec<String>>,
     others: Vec<Place>,
@@ -186,6 +188,8 @@ impl NodeMap {
             absent: plan.newcomers(),
             newcomers: plan.newcomers(),
             uses_names: plan.has_dynamic_addresses(),
+            flushes_lines: (plan.forbidden_events().into_values().flatten())
+                .any(|event| event.source == EventSource::Output),
             others,
             probe,
             dir: dir.to_owned(),
@@ -437,6 +441,9 @@ impl NodeMap {
     /// The variables that the description sets for a node.
     pub(super) fn variables(&self, node: &str) -> Result<Vec<(OsString, OsString)>, ExpandError> {
         let mut env = Vec::new();
+        if self.flushes_lines && self.is_server(node) {
+            env.push(("PYTHONUNBUFFERED".into(), "1".into()));
+        }
         for (name, text) in &self.description.server_spec(node).env {
             env.push((
                 name.into(),
