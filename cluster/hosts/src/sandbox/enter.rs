@@ -152,7 +152,7 @@ fn join_and_run(arguments: Vec<OsString>, is_in_image: bool) -> Result<ExitStatu
         tracer.install(None);
     }
     let name = gethostname().map_err(to_failure)?;
-    let mut command = program::command(&start, &short_dir(&name.to_string_lossy()));
+    let mut command = program::command(&start, &short_dir(&name.to_string_lossy()), None);
     // SAFETY: the closure only makes a system call.
     unsafe { command.pre_exec(|| Ok(set_pdeathsig(Signal::SIGKILL)?)) };
     let pid = program::spawn(command, &start)?;

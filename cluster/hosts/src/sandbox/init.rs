@@ -274,7 +274,7 @@ impl Init<'_> {
                 self.covered.expose(arg)?;
             }
         }
-        let mut command = program::command(start, &self.dir);
+        let mut command = program::command(start, &self.dir, Some(&output));
         command.stdin(input).stdout(output).stderr(errors);
         // SAFETY: `detach_terminal` only makes system calls.
         unsafe { command.pre_exec(detach_terminal) };

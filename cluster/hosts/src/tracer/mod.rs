@@ -42,7 +42,7 @@ pub use coverage::ClockCoverage;
 use handlers::Tracer;
 use procfs::Proc;
 use ptrace::Thread;
-pub(super) use seccomp::fake_success;
+pub(super) use seccomp::{fake_success, hide_terminal};
 use time_page::TimePage;
 use vdso::VdsoPatch;
 

@@ -122,6 +122,24 @@ pub fn fake_success(calls: &[i64]) -> nix::Result<()> {
     install_with(flags, &mut filter(calls, ret(libc::SECCOMP_RET_ERRNO))).map(drop)
 }
 
+/// Makes `isatty` false for stdout and stderr, in this thread and its descendants. Needs no tracer.
+///
+/// # Errors
+/// The machine does not allow it.
+pub fn hide_terminal() -> nix::Result<()> {
+    let requests = [libc::TCGETS, libc::TCGETS2].map(|request| request as libc::c_int);
+    let calls = vec![(
+        libc::SYS_ioctl,
+        vec![one_of(0, [1, 2]), one_of(1, requests)],
+    )];
+    let verdict = ret(libc::SECCOMP_RET_ERRNO | libc::ENOTTY as u32);
+    install_with(
+        libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW,
+        &mut filter(calls, verdict),
+    )
+    .map(drop)
+}
+
 fn install_with(flags: c_ulong, filter: &mut [sock_filter]) -> nix::Result<libc::c_long> {
     let program = sock_fprog {
         len: filter.len() as u16,

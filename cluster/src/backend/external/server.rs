@@ -18,6 +18,7 @@ use paxosctl_engine::system::{
     UnmarkedProgram,
 };
 use paxosctl_engine::under_test::{ExitStatus, ExpectedExit};
+use paxosctl_hosts::internal::line_buffered_channel;
 use paxosctl_hosts::{Disk, Network, Program, RootFs};
 
 use super::clocks::ServerClock;
@@ -370,7 +371,10 @@ impl Server {
                 Entry::Occupied(words) => words.get().clone(),
                 Entry::Vacant(none) => none.insert(OutputLog::open(&path)?).clone(),
             };
-            let (output, end) = OutputCapture::start(words, wanted)?;
+            let (output, end) = match map.flushes_lines {
+                true => OutputCapture::start_on(line_buffered_channel()?, words, wanted)?,
+                false => OutputCapture::start(words, wanted)?,
+            };
             Ok((output, end.try_clone()?, end))
         };
         let (output, stdout, stderr) = open().map_err(|error| StartError::File(path, error))?;

@@ -19,6 +19,10 @@ use crate::supervisor::project::inode_of;
 
 /// Only procfs has this block size.
 const PROC_BLOCK: libc::blksize_t = 1024;
+/// The block size by which the harness's files of assertions turn off the buffering of C streams.
+const UNBUFFERED_BLOCK: libc::blksize_t = 1;
+/// The device number of the first pseudo-terminal.
+const TERMINAL_DEVICE: libc::dev_t = libc::makedev(136, 0);
 const PROC_LINKS: libc::nlink_t = 100;
 /// Above the numbers of ordinary files, but within the `int` that `netstat` reads.
 const FIRST_TRANSIENT_INODE: u64 = 1 << 30;
@@ -191,7 +195,10 @@ impl Machine {
             if kind == libc::S_IFDIR {
                 (file.size, file.links) = (4096, 1);
             }
-            (file.block, file.sectors) = (4096, (file.size + 4095) / 4096 * 8);
+            if file.block != UNBUFFERED_BLOCK {
+                file.block = 4096;
+            }
+            file.sectors = (file.size + 4095) / 4096 * 8;
         }
         if is_pristine_project {
             (file.mode, file.links) = (file.mode & !0o022, 1);
@@ -270,6 +277,10 @@ impl Machine {
         ([stat.st_dev, stat.st_ino], [stat.st_uid, stat.st_gid]) = (file.identity, file.owner);
         (stat.st_mode, stat.st_nlink, stat.st_size) = (file.mode, file.links, file.size);
         (stat.st_blksize, stat.st_blocks) = (file.block, file.sectors);
+        // The harness marks a pipe with the sticky bit to have C libraries flush each line.
+        if file.mode & (libc::S_IFMT | libc::S_ISVTX) == libc::S_IFIFO | libc::S_ISVTX {
+            (stat.st_mode, stat.st_rdev) = (libc::S_IFCHR | 0o600, TERMINAL_DEVICE);
+        }
         [
             [stat.st_atime, stat.st_atime_nsec],
             [stat.st_mtime, stat.st_mtime_nsec],
