@@ -5,7 +5,7 @@ use std::fmt;
 /// The category by which recovery failures are grouped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FailureKind {
-    /// The reads after the recovery violate the named check.
+    /// The recovery, or the reads after it, violate the named check.
     Violated(String),
     NoStart,
     NoSecondStart,

@@ -162,10 +162,21 @@ impl<'a> RecoveryTester<'a> {
         sequel: Sequel,
         before: Duration,
     ) -> Result<Option<RecoveryFailure>, Failure> {
+        let marks = hosts.system.begin_self_reports();
         let attempt = match sequel {
             Sequel::Read => self.restart_unchanged(hosts, before),
             Sequel::Write => self.restart_after_write(hosts, before),
         };
+        let attempt = attempt.and_then(|()| {
+            let report = hosts.system.self_report(&self.plan, &marks);
+            report.map_or(Ok(()), |(check, message)| {
+                Err(wrong_data_error(
+                    hosts,
+                    FailureKind::Violated(check.to_owned()),
+                    &message,
+                ))
+            })
+        });
         match attempt {
             Ok(()) => Ok(None),
             Err(AttemptError::Recovery(failure)) => Ok(Some(failure)),
@@ -218,6 +229,8 @@ impl<'a> RecoveryTester<'a> {
         let second = self.read_and_check(trial, before, &[])?;
         // Even on a single server, an unacknowledged write may become visible late.
         let may_differ = self.plan.allows_late_writes()
+            // A recovery may store elements again.
+            || Claim::for_plan(&self.plan) == Claim::AtLeastOnce
             || (self.plan.cluster.servers > 1 && self.allows_stale_reads());
         if !may_differ && !same_reads(&first, &second) {
             let message = "a second start returns different data than the first";

@@ -66,7 +66,7 @@ pub(super) fn check(context: &Context, rows: &[AssertionRow]) -> Option<CheckRes
     for (at_us, record) in records(context) {
         if record.status() == AssertionStatus::Violated {
             findings.violate(|| Violation {
-                message: describe(&record),
+                message: record.describe_violation(),
                 kind: ViolationKind::Assertion {
                     id: sanitize(&record.id),
                 },
@@ -96,23 +96,4 @@ pub(super) fn check(context: &Context, rows: &[AssertionRow]) -> Option<CheckRes
         );
     }
     Some(findings.finish(evaluated, summary))
-}
-
-/// `Always "one leader per term" was false on s2 (raft.go:41): {"term":3}`
-fn describe(record: &AssertionRecord) -> String {
-    let outcome = match record.kind {
-        AssertionKind::Unreachable => "was reached",
-        _ => "was false",
-    };
-    let mut text = format!(
-        "{} \"{}\" {outcome} on {}",
-        record.kind, record.id, record.node
-    );
-    if let Some(location) = &record.location {
-        text += &format!(" ({location})");
-    }
-    if let Some(details) = &record.details {
-        text += &format!(": {details}");
-    }
-    sanitize(&text)
 }

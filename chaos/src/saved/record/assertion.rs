@@ -3,7 +3,7 @@
 //! The format is that of <https://antithesis.com/docs/using_antithesis/sdk/fallback/>. A process writes a declaration of
 //! each assertion that it knows in advance, and its first true and first false result.
 
-use paxosctl_text::truncate;
+use paxosctl_text::{sanitize, truncate};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
@@ -97,6 +97,22 @@ impl AssertionRecord {
     /// The assertion's status according to this record alone.
     pub fn status(&self) -> AssertionStatus {
         self.kind.status(self.condition)
+    }
+
+    /// `Always "one leader per term" was false on s2 (raft.go:41): {"term":3}`
+    pub fn describe_violation(&self) -> String {
+        let outcome = match self.kind {
+            AssertionKind::Unreachable => "was reached",
+            _ => "was false",
+        };
+        let mut text = format!("{} \"{}\" {outcome} on {}", self.kind, self.id, self.node);
+        if let Some(location) = &self.location {
+            text += &format!(" ({location})");
+        }
+        if let Some(details) = &self.details {
+            text += &format!(": {details}");
+        }
+        sanitize(&text)
     }
 }
 

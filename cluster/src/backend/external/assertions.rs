@@ -147,14 +147,16 @@ pub(super) fn assign_file(
     env.push((OUTPUT_ENV.into(), dir.join(name).into()));
 }
 
+/// Identifies a result: the assertion, its condition, and the node if the result is reported for each node.
+type ResultKey = (AssertionKind, String, Option<bool>, Option<String>);
+
 /// Reads the output files of one cluster as they grow.
 #[derive(Debug)]
 pub(super) struct Assertions {
     dir: PathBuf,
     outputs: Outputs,
     files: BTreeMap<OsString, Tail>,
-    /// The results already reported. Only a violation is reported for each node.
-    reported: BTreeSet<(AssertionKind, String, Option<bool>, Option<String>)>,
+    reported: BTreeMap<ResultKey, AssertionRecord>,
     /// The nodes whose unreadable assertions have been reported.
     unread: BTreeSet<String>,
     /// The ids that the plan waits for. It has them in clear text, and they must match, so they are not masked.
@@ -173,10 +175,16 @@ impl Assertions {
             awaited,
             outputs: map.assertion_outputs.clone(),
             files: BTreeMap::new(),
-            reported: BTreeSet::new(),
+            reported: BTreeMap::new(),
             unread: BTreeSet::new(),
             read_at: Duration::ZERO,
         }
+    }
+
+    /// All results since the last call. Those that occur again are reported again.
+    pub fn take_results(&mut self) -> Vec<AssertionRecord> {
+        self.read();
+        std::mem::take(&mut self.reported).into_values().collect()
     }
 
     /// The results that no earlier call returned.
@@ -222,9 +230,10 @@ impl Assertions {
                     || record.is_satisfied())
                 .then(node);
                 let result = (record.kind, record.id.clone(), record.condition, reporter);
-                if self.reported.insert(result) {
-                    records.push(Fact::Assertion(record));
-                }
+                self.reported.entry(result).or_insert_with(|| {
+                    records.push(Fact::Assertion(record.clone()));
+                    record
+                });
             });
             // An SDK may replace its file.
             let error = read

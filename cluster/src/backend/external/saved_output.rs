@@ -64,6 +64,11 @@ impl SavedOutput {
             .map(|offset| self.startup_end + offset)
     }
 
+    /// Whether an offset is after the startup.
+    pub fn is_in_run(&self, offset: usize) -> bool {
+        offset >= self.startup_end
+    }
+
     /// The offset of the line that contains an offset.
     pub fn line_start(&self, offset: usize) -> usize {
         memrchr(b'\n', &self.text[..offset]).map_or(0, |newline| newline + 1)

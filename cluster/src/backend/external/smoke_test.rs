@@ -32,7 +32,7 @@ const CACHED_FOR: Duration = Duration::from_millis(1200);
 /// A system under a smoke test. Dropping it kills all its processes.
 #[derive(Debug)]
 pub struct SmokeCluster {
-    system: ExternalBackend,
+    pub(crate) system: ExternalBackend,
     /// The node that does all operations.
     client: &'static str,
     next_id: u64,
