@@ -69,6 +69,15 @@ impl Site {
         self
     }
 
+    fn compile_writer(&self) {
+        self.0
+            .write_file("writer.c", include_str!("storage_writer.c"));
+        let mut compile = self
+            .0
+            .shell("cc -static -Wall -Wextra -Werror -o writer writer.c");
+        assert!(compile.status().expect("cc").success());
+    }
+
     /// Runs the command and returns its output, with lines joined. The command must exit with `code`.
     #[track_caller]
     fn prints(&self, arguments: &[&str], code: i32) -> String {
@@ -190,12 +199,7 @@ fn a_simulation_sees_mappings_and_tells_an_open_file_from_one_that_is_read() {
         let script = format!("/writer {mode} /seeded & sleep 0.1; exec {REDIS}");
         let keys = format!("command: [sh, -c, \"{script}\"], volumes: [\"./writer:/writer:ro\"]");
         let site = Site::compose(&keys, "", POWER_OFF);
-        site.0
-            .write_file("writer.c", include_str!("storage_writer.c"));
-        let mut compile = site
-            .0
-            .shell("cc -static -Wall -Wextra -Werror -o writer writer.c");
-        assert!(compile.status().expect("cc").success());
+        site.compile_writer();
         site.expect(&["run", "--sim"], code, text);
     }
 }
@@ -221,6 +225,21 @@ fn a_file_that_looks_like_a_log_is_data_if_it_is_read_back_and_the_disk_is_unuse
     // Redis itself stores nothing here.
     let note = "s1 stored data in / (kv.log), outside the breakable disk";
     site.expect(&["run"], VIOLATED, note);
+}
+
+/// The disk holds data too. The mapped page is first written during the startup.
+#[apply(slow!)]
+fn a_log_that_only_the_restart_reads_and_a_mapped_file_are_data() {
+    require(&[Need::Program("cc")]);
+    let script = format!(
+        "cat /kv.log; (while :; do date >> /kv.log; sleep 0.1; done) & /writer map /tmp/table & sleep 0.3; exec {REDIS}"
+    );
+    let keys = format!(
+        "command: [sh, -c, \": >> /tmp/table; {script}\"], volumes: [\"./writer:/writer:ro\"]"
+    );
+    let site = Site::compose(&keys, "", POWER_OFF);
+    site.compile_writer();
+    site.expect(&["run"], INCONCLUSIVE, "data in / (kv.log), /tmp (table),");
 }
 
 /// The entry point generates the configuration, and the log is read all the time, as by a log shipper.

@@ -101,7 +101,7 @@ impl ExternalBackend {
 
     fn report_readiness(&mut self, index: usize, is_ready: bool) {
         if is_ready {
-            self.storage.record_ready(index);
+            self.begin_serving(index);
         }
         self.inbox.push(Observation::Readiness(Readiness {
             at_us: self.now_us(),

@@ -189,6 +189,7 @@ impl ExternalBackend {
         cluster.ready = Some(ready);
         cluster.failpoints = Failpoints::begin(plan).map_err(StartError::Description)?;
         cluster.count_events(plan);
+        (0..cluster.servers.len()).for_each(|index| cluster.begin_serving(index));
         cluster.observe_disks();
         cluster.allow_stalls(plan.stalls);
         Ok(cluster)

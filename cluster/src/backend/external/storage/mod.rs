@@ -5,11 +5,12 @@
 //!
 //! 1. it changed while the server served: files written during startup, such as a generated configuration, do not
 //!    count;
-//! 2. it is no log, pid file or the like, unless the disk holds no data either (see [`scan`]);
+//! 2. it is no pid file or the like, nor a log that is read while the server serves, unless the disk holds no data either (see [`scan`]);
 //! 3. it was read after its last change before the restart. A file that nobody reads back cannot influence the verdict.
 //!
 //! Reads show in the access time: under `relatime` the first read after a change updates it. For files in a tmpfs, and
-//! under `noatime`, the first two conditions decide.
+//! under `noatime`, the first two conditions decide, and no log counts. Changes show in the modification time, or else in a checksum
+//! that is taken whenever the server becomes ready.
 
 mod scan;
 
@@ -24,12 +25,13 @@ use std::time::SystemTime;
 use paxosctl_engine::saved::record::{Fact, Fate, OutsideData};
 use paxosctl_engine::under_test::Backend;
 use paxosctl_hosts::{Access, Tmpfs};
+use paxosctl_sim::guest::is_simulated;
 
 use super::ExternalBackend;
 use super::jobs::join;
 use super::server::Server;
 use crate::redact;
-use scan::{Area, Candidate, Serving};
+use scan::{Area, Candidate, Fingerprints, Serving};
 
 /// Files in one record of the history.
 const MAX_RECORDED: usize = 8;
@@ -59,6 +61,9 @@ struct ServerStorage {
     /// From each restart until the server was ready again.
     startups: Vec<Range<SystemTime>>,
     starting_since: Option<SystemTime>,
+    baseline: Fingerprints,
+    /// The thread that takes the next baseline.
+    pending_baseline: Option<JoinHandle<Fingerprints>>,
     /// Whether data was ever found on its disk.
     uses_disk: bool,
     /// When a disk fault struck that no restart has followed yet.
@@ -81,13 +86,6 @@ impl Storage {
         self.with_rules.insert(index);
     }
 
-    /// This server is ready again after a restart.
-    pub fn record_ready(&mut self, index: usize) {
-        let server = self.server(index);
-        let startup = server.starting_since.take();
-        (server.startups).extend(startup.map(|since| since..SystemTime::now()));
-    }
-
     fn server(&mut self, index: usize) -> &mut ServerStorage {
         self.servers.entry(index).or_default()
     }
@@ -101,6 +99,16 @@ impl Server {
     /// Empties the tmpfs mounts of its image, as the restart of a container does. Returns whether that succeeded.
     pub(super) fn clear_image_tmpfs(&self) -> bool {
         self.rootfs.is_none() || self.tmpfs().iter().all(|tmpfs| tmpfs.clear().is_ok())
+    }
+
+    /// `None` without an image.
+    fn layer_created(&self) -> Option<SystemTime> {
+        let layer = fs::metadata(&self.rootfs.as_ref()?.layer);
+        Some(
+            layer
+                .and_then(|dir| dir.created())
+                .unwrap_or(SystemTime::UNIX_EPOCH),
+        )
     }
 
     fn volatile_areas(&self) -> Vec<Area> {
@@ -139,6 +147,22 @@ impl RestartScan {
 }
 
 impl ExternalBackend {
+    /// To be called when a server has become ready, also at the start of the run.
+    pub(super) fn begin_serving(&mut self, index: usize) {
+        let (server, storage) = (&self.servers[index], self.storage.server(index));
+        let startup = storage.starting_since.take();
+        (storage.startups).extend(startup.map(|since| since..SystemTime::now()));
+        // A simulation derives modification times from the mappings themselves.
+        if server.disk.is_some()
+            && !is_simulated()
+            && let Some(since) = server.layer_created()
+        {
+            let areas = server.persistent_areas();
+            storage.pending_baseline =
+                Some(thread::spawn(move || scan::fingerprints(&areas, since)));
+        }
+    }
+
     /// To be called right before a disk fault ends the server's host, and with it every tmpfs.
     pub(super) fn before_disk_fault(&mut self, index: usize) {
         let fault_us = Some(self.now_us());
@@ -169,6 +193,7 @@ impl ExternalBackend {
         for area in &mut areas {
             // A file that looks like log output may be the WAL if the disk holds no data.
             area.is_only_store = area.tracks_reads && !self.storage.server(index).uses_disk;
+            area.awaits_restart = true;
         }
         RestartScan(Some((fault_us, self.begin_scan(index, areas))))
     }
@@ -185,13 +210,7 @@ impl ExternalBackend {
     /// A file that a server wrote at any time to its image's layer or to a shared mount. Crash states lack such files.
     pub(super) fn unrecorded_file(&self) -> Option<PathBuf> {
         self.servers.iter().find_map(|server| {
-            let layer = fs::metadata(&server.rootfs.as_ref()?.layer);
-            let serving = Serving {
-                since: layer
-                    .and_then(|dir| dir.created())
-                    .unwrap_or(SystemTime::UNIX_EPOCH),
-                startups: Vec::new(),
-            };
+            let serving = Serving::since(server.layer_created()?);
             let mut areas = server.persistent_areas();
             areas.iter_mut().for_each(|area| area.is_only_store = true);
             let mut paths = scan::candidates(&areas, &serving)
@@ -286,6 +305,13 @@ impl ExternalBackend {
         let server = self.storage.server(index);
         let mut startups = server.startups.clone();
         startups.extend(server.starting_since.map(|since| since..now));
-        Some(Serving { since, startups })
+        if let Some(thread) = server.pending_baseline.take() {
+            server.baseline = join(thread);
+        }
+        Some(Serving {
+            since,
+            startups,
+            baseline: server.baseline.clone(),
+        })
     }
 }

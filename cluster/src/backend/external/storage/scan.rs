@@ -1,12 +1,13 @@
 //! Finds the files in a directory tree that may hold a server's data.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
 use std::io::Read;
 use std::ops::Range;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use nix::libc;
 use nix::sys::statvfs::{FsFlags, statvfs};
@@ -17,11 +18,10 @@ const MAX_CANDIDATES: usize = 32;
 const MAX_SAMPLED: usize = 512;
 /// Bytes read to recognize a log.
 const SAMPLE: u64 = 4096;
+/// Bytes of a file that its fingerprint covers.
+const FINGERPRINT_BYTES: u64 = 16 << 20;
 /// So many new empty files, links or subdirectories in one directory are data: the names are what is stored.
 const MANY_NAMES: usize = 16;
-
-/// File times come from a coarse clock, so a write can appear to be this much older than it is.
-const CLOCK_TICK: Duration = Duration::from_millis(20);
 
 /// Files that runtimes and supervisors leave beside the data, by extension, by prefix of a path component, and by name.
 const CODE_EXTENSIONS: [&str; 3] = ["pyc", "so", "class"];
@@ -61,6 +61,9 @@ pub struct Area {
     pub tracks_reads: bool,
     /// Whether the server seems to store nowhere else. Files named like logs, locks or health markers are then candidates.
     pub is_only_store: bool,
+    /// Whether a restart will show which candidates are read back. A file that looks like a log is then a candidate, unless it
+    /// was also read while the server served, as by `tail`.
+    pub awaits_restart: bool,
 }
 
 impl Area {
@@ -69,6 +72,7 @@ impl Area {
         Area {
             tracks_reads: flags.is_ok_and(|flags| !flags.contains(FsFlags::ST_NOATIME)),
             is_only_store: false,
+            awaits_restart: false,
             dir,
             seen_as,
         }
@@ -80,9 +84,30 @@ impl Area {
 pub struct Serving {
     pub since: SystemTime,
     pub startups: Vec<Range<SystemTime>>,
+    /// The files that it had written when it last became ready.
+    pub baseline: Fingerprints,
 }
 
+/// The modification time and the checksum of files, by path.
+pub type Fingerprints = BTreeMap<PathBuf, (SystemTime, u32)>;
+
 impl Serving {
+    /// All the time since `since`.
+    pub fn since(since: SystemTime) -> Serving {
+        Serving {
+            since,
+            startups: Vec::new(),
+            baseline: Fingerprints::new(),
+        }
+    }
+
+    /// Whether a file has new contents under its old modification time. Stores to a dirty mapped page leave that time alone.
+    fn has_changed_silently(&self, file: &Path, modified: SystemTime) -> bool {
+        self.baseline.get(file).is_some_and(|&(before, sum)| {
+            before == modified && checksum(file).is_some_and(|now| now != sum)
+        })
+    }
+
     fn contains(&self, time: SystemTime) -> bool {
         time >= self.since && !self.startups.iter().any(|startup| startup.contains(&time))
     }
@@ -117,13 +142,15 @@ struct Changed {
     file: PathBuf,
     tracks_reads: bool,
     is_only_store: bool,
+    /// Whether the restart decides, even if the file looks like a log.
+    awaits_restart: bool,
 }
 
 impl Changed {
     /// Where reads are tracked, a log under an unusual name may stay a candidate: it is not read back.
     fn is_log(&self) -> bool {
         let path = &self.candidate.path;
-        (has_log_name(path) || !self.tracks_reads) && is_log(path, sample(&self.file))
+        (has_log_name(path) || !self.tracks_reads) && is_log(path, sample(&self.file, SAMPLE))
     }
 }
 
@@ -133,13 +160,32 @@ pub fn candidates(areas: &[Area], serving: &Serving) -> Vec<Candidate> {
     let mut changed: Vec<Changed> = areas.iter().flat_map(|area| walk(area, serving)).collect();
     // Of equal files the newest are the most likely to be read back.
     changed.sort_by_key(|one| Reverse((one.candidate.bytes, one.candidate.modified)));
-    let data = changed.into_iter().take(MAX_SAMPLED);
-    let data = data.filter(|one| one.is_only_store || !one.is_log());
+    let sampled = changed.into_iter().take(MAX_SAMPLED);
+    let (data, logs): (Vec<_>, Vec<_>) =
+        sampled.partition(|one| one.is_only_store || !one.is_log());
+    let data = data
+        .into_iter()
+        .chain(logs.into_iter().filter(|log| log.awaits_restart));
     let opened = data.take(MAX_CANDIDATES).map(|one| Candidate {
         handle: open(&one.file, libc::O_PATH).filter(|_| one.tracks_reads),
         ..one.candidate
     });
     opened.collect()
+}
+
+/// The fingerprints of the files that changed since a time.
+pub fn fingerprints(areas: &[Area], since: SystemTime) -> Fingerprints {
+    let serving = Serving::since(since);
+    let changed = areas.iter().flat_map(|area| walk(area, &serving));
+    let sums = changed.take(MAX_SAMPLED).filter_map(|one| {
+        let sum = checksum(&one.file)?;
+        Some((one.file, (one.candidate.modified, sum)))
+    });
+    sums.collect()
+}
+
+fn checksum(file: &Path) -> Option<u32> {
+    sample(file, FINGERPRINT_BYTES).map(|bytes| crc32c::crc32c(&bytes))
 }
 
 /// Follows no link and stays on one file system.
@@ -163,16 +209,9 @@ fn walk(area: &Area, serving: &Serving) -> Vec<Changed> {
             if found.is_dir() {
                 open.push((entry.path(), seen_as.join(&name)));
             }
-            // A memory-mapped file keeps the time of the first write, which may come right after the start.
-            let slack = if area.is_only_store {
-                CLOCK_TICK
-            } else {
-                Duration::ZERO
-            };
-            let modified = found
-                .modified()
-                .ok()
-                .filter(|&time| serving.contains(time) || serving.contains(time + slack));
+            let modified = found.modified().ok().filter(|&time| {
+                serving.contains(time) || serving.has_changed_silently(&entry.path(), time)
+            });
             let is_stored = found.is_file() || found.is_symlink() || found.is_dir();
             let Some(modified) = modified.filter(|_| is_stored) else {
                 continue;
@@ -183,6 +222,10 @@ fn walk(area: &Area, serving: &Serving) -> Vec<Changed> {
             } else {
                 &mut names
             };
+            // The access time of a new file is that of its creation.
+            let is_tailed = found
+                .accessed()
+                .is_ok_and(|read| serving.contains(read) && found.created().ok() != Some(read));
             list.push(Changed {
                 candidate: Candidate {
                     path: seen_as.join(name),
@@ -194,6 +237,10 @@ fn walk(area: &Area, serving: &Serving) -> Vec<Changed> {
                 // Looking up a name leaves no trace.
                 tracks_reads: area.tracks_reads && has_contents,
                 is_only_store: area.is_only_store,
+                awaits_restart: area.awaits_restart
+                    && area.tracks_reads
+                    && has_contents
+                    && !is_tailed,
             });
         }
         if names.len() >= MANY_NAMES {
@@ -252,10 +299,10 @@ fn is_log_line(line: &str) -> bool {
 }
 
 /// The first bytes of a file, read without changing its access time. Only the owner may do that.
-fn sample(file: &Path) -> Option<Vec<u8>> {
+fn sample(file: &Path, length: u64) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     let file = open(file, libc::O_NOATIME | libc::O_NONBLOCK)?;
-    file.take(SAMPLE).read_to_end(&mut bytes).ok()?;
+    file.take(length).read_to_end(&mut bytes).ok()?;
     Some(bytes)
 }
 
@@ -267,6 +314,8 @@ fn open(file: &Path, flags: i32) -> Option<File> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]
@@ -317,8 +366,8 @@ mod tests {
             write(&format!("set/{name}"), "", 150);
         }
         let serving = Serving {
-            since: at(100),
             startups: vec![at(200)..at(300)],
+            ..Serving::since(at(100))
         };
         let found = candidates(&[Area::new(dir.path().into(), "/x".into())], &serving);
         let paths: Vec<&Path> = found.iter().map(|file| file.path.as_path()).collect();
@@ -336,10 +385,7 @@ mod tests {
         for name in 0..MANY_NAMES {
             fs::create_dir_all(dir.path().join(format!("set/{name}"))).expect("a directory");
         }
-        let serving = Serving {
-            since: SystemTime::UNIX_EPOCH,
-            startups: Vec::new(),
-        };
+        let serving = Serving::since(SystemTime::UNIX_EPOCH);
         for is_only_store in [false, true] {
             let area = Area {
                 is_only_store,
