@@ -9,4 +9,5 @@ mod interactive_disk_faults;
 mod interactive_faults;
 mod io_faults;
 pub mod overlapping_faults;
+mod self_reports;
 mod storage_location;

@@ -49,6 +49,7 @@ mod roll_call;
 mod sandbox;
 mod saved_output;
 mod secret_files;
+mod self_reports;
 mod server;
 mod sidecars;
 pub(crate) mod simulation;
