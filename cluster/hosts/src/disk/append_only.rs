@@ -53,7 +53,7 @@ struct Lane {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LaneEnd {
     LineFeed,
-    /// Half a line, which only its writer continues.
+    /// Half a line, with its writer.
     Reserved(Writer),
     /// Half a line whose writer has closed the file. The next writer continues it.
     Released,
@@ -234,8 +234,14 @@ impl LineFile {
     fn write(&mut self, writer: Writer, bytes: &[u8]) -> io::Result<()> {
         let lanes = || self.lanes.iter();
         let own = lanes().position(|lane| lane.end == LaneEnd::Reserved(writer));
+        // A shell script may have one line written by several commands. No line begins with anything but a brace.
+        let inherited =
+            || lanes().position(|lane| lane.is_reserved(writer.handle) && !bytes.starts_with(b"{"));
         let free = || lanes().position(|lane| !matches!(lane.end, LaneEnd::Reserved(_)));
-        let index = own.or_else(free).unwrap_or(self.lanes.len());
+        let index = own
+            .or_else(inherited)
+            .or_else(free)
+            .unwrap_or(self.lanes.len());
         if index == self.lanes.len() {
             let first = &self.lanes[0].path;
             let mut name = OsString::from(format!("{index}."));
@@ -253,7 +259,7 @@ impl LineFile {
 
     fn release(&mut self, handle: u64) {
         for lane in &mut self.lanes {
-            if matches!(lane.end, LaneEnd::Reserved(writer) if writer.handle == handle) {
+            if lane.is_reserved(handle) {
                 lane.end = LaneEnd::Released;
             }
         }
@@ -275,6 +281,10 @@ impl Lane {
     fn new(path: PathBuf) -> Lane {
         let end = LaneEnd::LineFeed;
         Lane { path, end }
+    }
+
+    fn is_reserved(&self, handle: u64) -> bool {
+        matches!(self.end, LaneEnd::Reserved(writer) if writer.handle == handle)
     }
 
     /// Opens the backing file for one request, so that an idle file holds no descriptor.
@@ -301,7 +311,7 @@ mod tests {
             handle: 1,
             lock_owner,
         };
-        for (process, text) in [(1, "a"), (2, "b"), (1, "a\n"), (2, "b\n"), (2, "c")] {
+        for (process, text) in [(1, "{"), (2, "{"), (1, "a\n"), (3, "b\n"), (2, "c")] {
             file.write(writer(process), text.as_bytes())
                 .expect("a write");
         }
@@ -309,6 +319,6 @@ mod tests {
         file.end_released_lines().expect("a write");
         file.write(writer(3), b"d\n").expect("a write");
         let read = |name| fs::read_to_string(dir.path().join(name)).expect("a lane");
-        assert_eq!([read("out"), read("1.out")], ["aa\nc\nd\n", "bb\n"]);
+        assert_eq!([read("out"), read("1.out")], ["{a\nc\nd\n", "{b\n"]);
     }
 }
