@@ -43,7 +43,11 @@ impl Run<'_> {
 
     /// Performs one step. A system that is not ready violates `settled` already.
     pub(super) fn close(&mut self, step: ClosingStep, limit: TimeLimit) -> Result<(), RunAbort> {
-        if !probe::has_closing_phase(self.plan) || self.tracker.level().is_none() {
+        let is_judged = match step {
+            ClosingStep::StuckClients => !self.plan.expect.omits("recovered"),
+            _ => probe::has_closing_phase(self.plan),
+        };
+        if !is_judged || self.tracker.level().is_none() {
             return Ok(());
         }
         let mut report_at = Some(self.backend.now() + REPORT_AFTER);

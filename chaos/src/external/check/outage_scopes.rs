@@ -63,7 +63,9 @@ pub(super) fn evidence(context: &Context, limit: Limit, exempt: &[(u64, u64)]) -
     if context.is_sharded() {
         scopes.extend(collector.keys());
     }
-    scopes.extend(collector.idle_keys());
+    if !context.plan.expect.omits(limit.check_name()) {
+        scopes.extend(collector.idle_keys());
+    }
     if limit.is_for_recoveries {
         scopes.extend(collector.stuck_clients());
     }

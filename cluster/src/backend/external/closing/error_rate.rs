@@ -8,7 +8,7 @@ use paxosctl_engine::saved::record::ErrorCount;
 
 /// The number of operations at the end of the traffic whose rate counts.
 const LAST_OPERATIONS: usize = 40;
-/// Without a fault, the earlier rate is that of the first part in this many.
+/// Without operations before a fault, the earlier rate is that of the first part in this many.
 const EARLY_ONE_IN: usize = 4;
 /// The sum when the load is resumed, and its upper bound.
 const INITIAL_SUM: f64 = 1.5;
@@ -54,7 +54,10 @@ impl LoadErrors {
     }
 
     pub fn earlier(&self, is_due: &impl Fn(Route) -> bool) -> ErrorCount {
-        let end = (self.before_fault).unwrap_or(self.traffic_len() / EARLY_ONE_IN);
+        let end = self
+            .before_fault
+            .filter(|count| *count > 0)
+            .unwrap_or(self.traffic_len() / EARLY_ONE_IN);
         self.errors(0..end, is_due).collect()
     }
 
