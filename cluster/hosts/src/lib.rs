@@ -37,6 +37,7 @@ pub use paxosctl_faults::link::{
     Distribution, LinkFault, LinkHits, LinkRules, LinkRulesError, PortRange, PortRangeError, Rule,
     Side,
 };
+pub use paxosctl_sim::lineage::ChildCrash;
 pub use rootfs::{Access, Mount, RootFs};
 pub use sandbox::enter::{enter, enter_image};
 pub use sandbox::filesystem::short_dir;
@@ -52,5 +53,5 @@ pub mod internal {
     pub use crate::disk::{copy_as_own, release_killed_threads};
     pub use crate::line_buffering::line_buffered_channel;
     pub use crate::net::dns::{Directory, LookupFault, LookupHits};
-    pub use crate::net::network::{address_of, set_directory, take_lookup_hits};
+    pub use crate::net::network::{address_of, probe_half_open, set_directory, take_lookup_hits};
 }

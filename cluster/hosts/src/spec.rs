@@ -26,6 +26,8 @@ pub struct HostSpec {
     pub disk: Option<Disk>,
     /// Whether its programs have a wall clock of their own, which [`Host::set_clock`](crate::Host::set_clock) sets.
     pub has_clock: bool,
+    /// Whether [`Host::take_child_crashes`](crate::Host::take_child_crashes) is to report the crashes of its programs' descendants.
+    pub observes_children: bool,
     /// The names and addresses of all hosts of the network. A host may have several names, and several hosts may share
     /// one.
     pub names: Vec<(String, Ipv4Addr)>,
@@ -46,6 +48,7 @@ impl HostSpec {
             dir: dir.to_owned(),
             disk: None,
             has_clock: false,
+            observes_children: false,
             names: Vec::new(),
             dirs: Vec::new(),
             writable: Vec::new(),

@@ -56,6 +56,8 @@ pub enum Request {
     Disarm(usize),
     /// Releases the threads of a server.
     Release(String),
+    /// Takes the crashes of child processes on the node with this address.
+    TakeCrashes(std::net::IpAddr),
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -68,6 +70,7 @@ pub enum Reply {
     Ambiguous(String),
     /// The reason that a program which may have the location cannot be read.
     Unreadable(String),
+    Crashes(Vec<crate::lineage::ChildCrash>),
     Waiting {
         hits: u64,
     },

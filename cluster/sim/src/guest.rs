@@ -322,6 +322,11 @@ pub fn firings() -> u64 {
     page().firings.load(SeqCst)
 }
 
+/// The number of child processes that have crashed. Reading it costs no intercepted call.
+pub fn crashes() -> u64 {
+    page().crashes.load(SeqCst)
+}
+
 /// Leaves room to add the current time.
 fn nanos(duration: Duration) -> u64 {
     duration.as_nanos().min(i64::MAX as u128 / 2) as u64

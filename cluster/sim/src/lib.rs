@@ -13,6 +13,7 @@ pub mod code;
 mod filter;
 pub mod guest;
 mod kernel_files;
+pub mod lineage;
 pub mod mount_table;
 mod placement;
 pub mod platform;
@@ -39,7 +40,7 @@ pub use symbols::with_inlined;
 pub const PRIVATE_DIR: &str = "/dev/shm";
 
 /// Increases with each release whose emulation changes executions.
-pub const EMULATION_VERSION: u32 = 4;
+pub const EMULATION_VERSION: u32 = 5;
 
 /// The parameters of one simulation.
 #[derive(Debug, Default)]

@@ -238,6 +238,12 @@ pub fn address_of(network: &Network, host: &str) -> Option<Ipv4Addr> {
     network.with_switch(move |switch| switch.address_of(&host))
 }
 
+/// Makes all hosts but the `spared` ones find out which connections a host has lost with its power, once it has started again.
+pub fn probe_half_open(network: &Network, host: &str, spared: Vec<String>) {
+    let host = host.to_owned();
+    network.with_switch(move |switch| switch.probe_half_open(&host, &spared));
+}
+
 impl Threads {
     fn shutdown(&mut self) {
         self.jobs = None;

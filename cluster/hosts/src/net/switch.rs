@@ -10,7 +10,7 @@ mod ports;
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{ErrorKind, Read};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::thread;
@@ -31,9 +31,9 @@ use super::dns::{self, Directory, LookupHits, Zone};
 use super::link::{Link, LinkTraffic, OtherPortTraffic};
 use super::packet;
 use super::subnet::Subnet;
-use super::tcp::Segment;
+use super::tcp::{Segment, half_open_probe};
 use crate::spin::{LiveNetwork, spin_time};
-use connections::Connections;
+use connections::{Connections, Endpoint};
 use ports::Classifier;
 
 /// A closure that the switch thread runs between two packets.
@@ -79,6 +79,8 @@ struct Port {
     /// The switch's end of the host's TUN device, while the host is alive.
     device: Option<File>,
     zone: Zone,
+    /// The connections that it had not closed when it last left, each as its own port and the peer.
+    half_open: Vec<(u16, Endpoint)>,
 }
 
 /// A delayed frame, and the side of its link whose rules it has passed.
@@ -228,6 +230,7 @@ impl Switch {
             subnet: subnet.clone(),
             device: None,
             zone: Zone::default(),
+            half_open: Vec::new(),
         });
         let receivers = self.hosts.iter();
         let links = receivers.map(|receiver| link(name, &receiver.name));
@@ -235,16 +238,38 @@ impl Switch {
         self.hosts.len() - 1
     }
 
-    /// Disconnects a host whose processes have exited. Its last packets are still forwarded, so that peers see closed
-    /// connections. The caller closes the device: that takes some milliseconds, during which the switch would forward
+    /// Disconnects a host. The packets that it has sent so far are still forwarded, so that peers see the connections that
+    /// it has closed. The caller closes the device: that takes some milliseconds, during which the switch would forward
     /// nothing.
     pub fn leave(&mut self, host: usize) -> Option<File> {
         let mut buffer = vec![0; packet::MAX_FRAME];
         self.read(host, usize::MAX, &mut buffer);
-        self.connections.close_all(host);
+        self.hosts[host].half_open = self.connections.close_all(host);
         let device = self.hosts[host].device.take()?;
         let _ = self.epoll.delete(&device);
+        if guest::is_simulated() {
+            for peer in self.hosts.iter().filter_map(|port| port.device.as_ref()) {
+                guest::bypass(device.as_fd(), peer.as_fd(), false);
+            }
+        }
         Some(device)
+    }
+
+    /// Makes all hosts but the `spared` ones find out which connections a host that has rejoined has lost, as TCP keepalive would.
+    pub fn probe_half_open(&mut self, name: &str, spared: &[String]) {
+        let Some(host) = self.hosts.iter().position(|host| host.name == name) else {
+            return;
+        };
+        for (port, (peer, peer_port)) in std::mem::take(&mut self.hosts[host].half_open) {
+            let address =
+                |host: usize, port| SocketAddrV4::new(self.hosts[host].subnet.address, port);
+            if !spared.contains(&self.hosts[peer].name) {
+                self.inject(
+                    peer,
+                    &half_open_probe(address(host, port), address(peer, peer_port)),
+                );
+            }
+        }
     }
 
     /// The names of all hosts that have ever joined.

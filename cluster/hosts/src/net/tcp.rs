@@ -1,5 +1,7 @@
 //! Parses TCP segments and builds the resets for a connection that does not exist (RFC 9293, 3.10.7).
 
+use std::net::SocketAddrV4;
+
 use super::packet::{MIN_IP_HEADER, MIN_TCP_HEADER, TCP, VNET_HEADER, checksum_fold};
 
 const FIN: u8 = 0x01;
@@ -75,12 +77,12 @@ impl Segment<'_> {
     pub fn refusal(&self) -> Vec<u8> {
         let length = self.payload as u32 + u32::from(self.has(SYN)) + u32::from(self.has(FIN));
         let next = self.u32_at(4).wrapping_add(length);
-        self.reversed().reset(0, next, RST | ACK)
+        self.reversed().segment(0, next, RST | ACK)
     }
 
     /// The reset from a receiver that does not know the connection.
     pub fn reset_to_sender(&self) -> Vec<u8> {
-        self.reversed().reset(self.u32_at(8), 0, RST)
+        self.reversed().segment(self.u32_at(8), 0, RST)
     }
 
     /// The reset from a sender that no longer knows the connection.
@@ -89,7 +91,7 @@ impl Segment<'_> {
             from: (&self.ip[12..16], &self.tcp[0..2]),
             to: (&self.ip[16..20], &self.tcp[2..4]),
         };
-        ends.reset(self.u32_at(4), self.u32_at(8), RST | ACK)
+        ends.segment(self.u32_at(4), self.u32_at(8), RST | ACK)
     }
 
     fn u32_at(&self, at: usize) -> u32 {
@@ -105,8 +107,17 @@ impl Segment<'_> {
     }
 }
 
+/// A SYN for an open connection. Its receiver answers with an ACK, which a host that has lost the connection resets (RFC 9293, 3.5.1).
+pub(crate) fn half_open_probe(from: SocketAddrV4, to: SocketAddrV4) -> Vec<u8> {
+    let ends = Endpoints {
+        from: (&from.ip().octets(), &from.port().to_be_bytes()),
+        to: (&to.ip().octets(), &to.port().to_be_bytes()),
+    };
+    ends.segment(0, 0, SYN)
+}
+
 impl Endpoints<'_> {
-    fn reset(&self, sequence: u32, acknowledged: u32, flags: u8) -> Vec<u8> {
+    fn segment(&self, sequence: u32, acknowledged: u32, flags: u8) -> Vec<u8> {
         let mut ip = [0; MIN_IP_HEADER];
         ip[0] = 0x45;
         ip[2..4].copy_from_slice(&((MIN_IP_HEADER + MIN_TCP_HEADER) as u16).to_be_bytes());

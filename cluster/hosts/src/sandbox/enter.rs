@@ -149,7 +149,7 @@ fn join_and_run(arguments: Vec<OsString>, is_in_image: bool) -> Result<ExitStatu
     set_no_new_privs().map_err(to_failure)?;
     // A command without the host's clock is better than no command.
     if let Ok(Some(mut tracer)) = tracer {
-        tracer.install(None);
+        tracer.install(None, None);
     }
     let name = gethostname().map_err(to_failure)?;
     let mut command = program::command(&start, &short_dir(&name.to_string_lossy()), None);

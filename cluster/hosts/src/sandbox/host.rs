@@ -1,27 +1,27 @@
 //! The owner's handle to a host: starts it, runs programs in it, signals them and kills it.
 
+mod connect;
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, ErrorKind};
-use std::net::{Ipv4Addr, SocketAddrV4, TcpStream};
+use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::mpsc::Receiver;
-use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{Signal, kill};
-use nix::sys::socket::{getsockopt, sockopt};
 use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, pipe2};
-use paxosctl_faults::monotonic;
 use paxosctl_sim::guest;
+use paxosctl_sim::lineage::ChildCrash;
 
 use super::channel::{Channel, Received};
+use super::crash_source::CrashSource;
 use super::init_protocol::{ProgramExit, ProgramSpec, Reply, Request, Setup};
 use super::reexec;
 use crate::disk::{Disk, append_only};
@@ -84,6 +84,9 @@ pub struct Host {
     /// Whether `ends` is at its end of file: the first process is gone.
     has_ended: bool,
     orphan_crash: Option<i32>,
+    child_crashes: Option<CrashSource>,
+    /// The host's TUN device, once it is disconnected. Closing it would remove the interface, which programs notice.
+    unplugged: Option<File>,
     /// Programs whose exit has not been reported yet, by their PID inside the host.
     programs: BTreeMap<i32, Pid>,
     /// Processes found by the last [`Host::alive`], with their PID inside the host.
@@ -141,11 +144,13 @@ impl Host {
         let (channel, other) = Channel::pair().map_err(|errno| failed(errno.into()))?;
         let (exits, exits_writer) =
             pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK).map_err(|errno| failed(errno.into()))?;
+        let (crashes, crashes_writer) =
+            CrashSource::open(spec).map_err(|errno| failed(errno.into()))?;
         let traced = match spec.has_clock {
             // The supervisor does the tracer's work.
             _ if guest::is_simulated() => None,
             true => Some(reexec::TRACER_WITH_CLOCK),
-            false => disk.map(|_| reexec::TRACER),
+            false => (disk.is_some() || crashes.is_some()).then_some(reexec::TRACER),
         };
         let ids = image.filter(|image| image.has_many_ids);
         let args = [Some(&*spec.name), traced, ids.map(|_| reexec::MANY_IDS)];
@@ -169,10 +174,14 @@ impl Host {
                 return Err(failed(io::Error::other(text)));
             }
         };
+        let writers = Vec::from_iter([exits_writer].into_iter().chain(crashes_writer));
         let ready = channel
-            .send(&Request::Live(Box::new(setup)), &[exits_writer.as_fd()])
+            .send(
+                &Request::Live(Box::new(setup)),
+                &Vec::from_iter(writers.iter().map(AsFd::as_fd)),
+            )
             .and_then(|()| channel.receive::<Reply>());
-        drop(exits_writer);
+        drop(writers);
         let ready = match (ready.map_err(failed)?, disk) {
             (
                 Received {
@@ -221,6 +230,8 @@ impl Host {
             exits: exits.into(),
             has_ended: false,
             orphan_crash: None,
+            child_crashes: crashes.filter(CrashSource::is_connected),
+            unplugged: None,
             programs: BTreeMap::new(),
             others: BTreeMap::new(),
         })
@@ -391,6 +402,18 @@ impl Host {
         self.orphan_crash.take()
     }
 
+    /// Whether the crashes of the programs' descendants are observed. That needs a [`HostSpec`] that asks for it, Linux 6.15 and seccomp.
+    pub fn observes_children(&self) -> bool {
+        self.child_crashes.is_some()
+    }
+
+    /// The crashes of the programs' descendants since the last call.
+    pub fn take_child_crashes(&mut self) -> Vec<ChildCrash> {
+        self.child_crashes
+            .as_mut()
+            .map_or_else(Vec::new, CrashSource::take)
+    }
+
     /// Signals every process of the host.
     pub fn signal_all(&mut self, signal: Signal) {
         self.signal_inside(-1, signal);
@@ -408,29 +431,41 @@ impl Host {
         let _ = self.request(&Request::Pause, &[]);
     }
 
-    /// Resumes all processes.
+    /// Pauses or resumes one program with all its processes, by its [PID inside the host](Host::pid_inside). It runs only while
+    /// neither it nor the host is paused.
+    pub fn pause_program(&mut self, pid: i32, is_paused: bool) {
+        let _ = self.request(&Request::PauseProgram { pid, is_paused }, &[]);
+    }
+
+    /// Ends the pause of the host.
     pub fn resume(&mut self) {
         let _ = self.request(&Request::Resume, &[]);
     }
 
     /// Kills every process at once. When this returns, nothing of the host is left, and its files are as they were at
-    /// that moment. Peers see its connections closed; to prevent that, cut its links first.
+    /// that moment. Peers see its connections closed; to prevent that, [disconnect](Host::disconnect) it first.
     pub fn kill(self) {
         drop(self);
     }
 
-    /// Whether something else killed the init process, and with it the whole host.
+    /// Takes the host off the network for good. No packet leaves it afterwards, and its programs do not notice.
+    pub fn disconnect(&mut self) {
+        if let Some(number) = self.number.take() {
+            self.unplugged = self.network.with_switch(move |switch| switch.leave(number));
+        }
+    }
+
+    /// Whether the host is of no further use: it is disconnected, or something else killed its init process.
     pub fn is_lost(&self) -> bool {
-        Identity::from_pid(self.init_pid()).is_none()
+        self.number.is_none() || Identity::from_pid(self.init_pid()).is_none()
     }
 
     /// Kills the host as dropping it does, so that another host can take its name while this value still exists.
     pub fn end(&mut self) {
         self.init.kill_and_wait(self.disk.as_ref());
         self.tracer = None;
-        if let Some(number) = self.number.take() {
-            drop(self.network.with_switch(move |switch| switch.leave(number)));
-        }
+        self.disconnect();
+        self.unplugged = None;
     }
 
     /// Gives the host a further address. Link rules apply to all addresses of a host.
@@ -465,48 +500,6 @@ impl Host {
         let served = append_only::serve(dir.to_owned(), fuse.ok_or_else(host_gone)?);
         self.receive()?;
         served.map_err(|error| HostError::Other(format!("cannot start a thread: {error}")))
-    }
-
-    /// Begins a TCP connection from inside the host. The non-blocking socket becomes writable when the attempt has
-    /// ended, and [`TcpStream::take_error`] then has the result.
-    ///
-    /// # Errors
-    /// The attempt fails at once.
-    pub fn begin_connect(&mut self, to: SocketAddrV4) -> io::Result<TcpStream> {
-        let reply = self.round_trip(&Request::Connect(to), &[])?;
-        if let Reply::Trouble(failure) = reply.message {
-            return Err(io::Error::from_raw_os_error(failure.errno));
-        }
-        let socket = reply.files.into_iter().next();
-        Ok(socket.ok_or(ErrorKind::InvalidData)?.into())
-    }
-
-    /// Opens a TCP connection from inside the host.
-    ///
-    /// # Errors
-    /// The connection is refused or times out.
-    pub fn connect(&mut self, to: SocketAddrV4, timeout: Duration) -> io::Result<TcpStream> {
-        let deadline = monotonic() + timeout;
-        let socket = self.begin_connect(to)?;
-        loop {
-            let left = deadline.saturating_sub(monotonic());
-            // Round up, so that the poll does not time out early.
-            let left = PollTimeout::try_from(left + Duration::from_millis(1));
-            let mut ready = [PollFd::new(socket.as_fd(), PollFlags::POLLOUT)];
-            match poll(&mut ready, left.unwrap_or(PollTimeout::MAX)) {
-                Ok(0) if monotonic() >= deadline => return Err(ErrorKind::TimedOut.into()),
-                Ok(0) | Err(Errno::EINTR) => {}
-                Ok(_) => break,
-                Err(errno) => return Err(errno.into()),
-            }
-        }
-        match getsockopt(&socket, sockopt::SocketError)? {
-            0 => {
-                socket.set_nonblocking(false)?;
-                Ok(socket)
-            }
-            errno => Err(io::Error::from_raw_os_error(errno)),
-        }
     }
 
     /// The pid of its first process, by which others can [`enter`](crate::enter) it.

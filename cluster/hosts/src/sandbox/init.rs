@@ -4,7 +4,7 @@
 //! dies. The kernel then kills every process in the PID namespace, however it daemonized, and the network, mounts and
 //! hostname go with it.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddrV4;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::process::CommandExt;
@@ -23,10 +23,12 @@ use nix::sys::stat::Mode;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, sethostname, setpgid, setsid, write};
 use paxosctl_sim::guest;
+use paxosctl_sim::lineage::{CRASH_SIGNALS, mark_program};
 
 use super::channel::{Channel, Received};
 use super::filesystem::{self, HiddenDirs, short_dir};
 use super::init_protocol::{ProgramExit, ProgramSpec, Reply, Request, Setup};
+use super::signal_tree::{processes, signal_each, stop_tree};
 use crate::error::{SetupFailure, SetupStep};
 use crate::net::subnet::Subnet;
 use crate::net::tun;
@@ -71,6 +73,8 @@ struct Init<'a> {
     /// The programs that the owner started.
     programs: BTreeSet<Pid>,
     paused: bool,
+    /// The processes of each program that is paused on its own.
+    paused_programs: BTreeMap<i32, BTreeSet<i32>>,
     tracer: Option<TracerHandle>,
 }
 
@@ -83,7 +87,8 @@ impl Init<'_> {
         mut tracer: Option<TracerHandle>,
     ) -> Result<Init<'a>, SetupFailure> {
         let to_failure = |errno| SetupFailure::new(SetupStep::Channel, "", errno);
-        let exit_pipe = files.into_iter().next().ok_or(to_failure(Errno::EBADF))?;
+        let mut files = files.into_iter();
+        let exit_pipe = files.next().ok_or(to_failure(Errno::EBADF))?;
         let image = setup.image.as_ref();
         let name = image.and_then(|image| image.hostname.as_ref());
         let name = name.unwrap_or(&setup.name);
@@ -113,8 +118,10 @@ impl Init<'_> {
         }
         // No process in the host may gain privileges through setuid.
         set_no_new_privs().map_err(to_failure)?;
+        // Without a tracer, this closes the channel for crashes.
+        let crashes = files.next().filter(|_| tracer.is_some());
         if let Some(tracer) = &mut tracer {
-            tracer.install(setup.has_disk.then(|| setup.dir.clone()));
+            tracer.install(setup.has_disk.then(|| setup.dir.clone()), crashes);
         }
         if guest::is_simulated() && setup.has_disk {
             guest::on_sync(&setup.dir, crate::disk::SYNC_ALL_XATTR);
@@ -134,6 +141,7 @@ impl Init<'_> {
             unreported: VecDeque::new(),
             programs: BTreeSet::new(),
             paused: false,
+            paused_programs: BTreeMap::new(),
             tracer,
         })
     }
@@ -250,14 +258,32 @@ impl Init<'_> {
                     .map_err(|errno| SetupFailure::new(SetupStep::Channel, "", errno))?;
                 let _ = kill(Pid::from_raw(pid), signal);
             }
-            Request::KillTree { pid } => super::kill_tree::kill_tree(pid),
+            Request::KillTree { pid } => signal_each(stop_tree(pid), Signal::SIGKILL),
             Request::Pause => {
                 self.paused = true;
                 let _ = kill(ALL, Signal::SIGSTOP);
             }
             Request::Resume => {
                 self.paused = false;
-                let _ = kill(ALL, Signal::SIGCONT);
+                if self.paused_programs.is_empty() {
+                    let _ = kill(ALL, Signal::SIGCONT);
+                } else {
+                    let is_free = |pid: &i32| {
+                        self.paused_programs
+                            .values()
+                            .all(|tree| !tree.contains(pid))
+                    };
+                    signal_each(processes().filter(is_free), Signal::SIGCONT);
+                }
+            }
+            Request::PauseProgram { pid, is_paused } => {
+                if is_paused {
+                    self.paused_programs.insert(pid, stop_tree(pid));
+                } else if let Some(tree) = self.paused_programs.remove(&pid)
+                    && !self.paused
+                {
+                    signal_each(tree, Signal::SIGCONT);
+                }
             }
         }
         Ok(self.channel.send(&Reply::Done, &[])?)
@@ -276,9 +302,12 @@ impl Init<'_> {
         }
         let mut command = program::command(start, &self.dir, Some(&output));
         command.stdin(input).stdout(output).stderr(errors);
-        // SAFETY: `detach_terminal` only makes system calls.
-        unsafe { command.pre_exec(detach_terminal) };
-        super::kill_tree::mark(&mut command);
+        let prepare = || {
+            mark_program();
+            detach_terminal()
+        };
+        // SAFETY: the closure only makes system calls.
+        unsafe { command.pre_exec(prepare) };
         let pid = program::spawn(command, start)?;
         self.programs.insert(pid);
         if self.paused {
@@ -289,20 +318,11 @@ impl Init<'_> {
 
     /// Sends one reply per running process, then `Done`.
     fn list_processes(&mut self) -> Result<(), RequestError> {
-        let all = fs::read_dir("/proc")
-            .map_err(|error| SetupFailure::io(SetupStep::Proc, "/proc", &error))?;
-        let pids = all
-            .flatten()
-            .filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-        for pid in pids.filter(|pid| *pid != 1) {
-            if ProcStat::read(pid).is_none_or(ProcStat::is_gone) {
+        for pid in processes() {
+            if ProcStat::read(pid as u32).is_none_or(ProcStat::is_gone) {
                 continue;
             }
-            let sent = (self.channel).send_with_pid(
-                Pid::from_raw(pid as i32),
-                &Reply::Process(pid as i32),
-                &[],
-            );
+            let sent = (self.channel).send_with_pid(Pid::from_raw(pid), &Reply::Process(pid), &[]);
             match sent {
                 // The process has just exited.
                 Err(error) if error.raw_os_error() == Some(Errno::ESRCH as i32) => {}
@@ -335,16 +355,6 @@ impl Init<'_> {
         Ok(self.channel.send(&Reply::Connecting, &[socket.as_fd()])?)
     }
 }
-
-/// The exit of an orphan is reported, with the PID 0, only if it is by one of these.
-const CRASH_SIGNALS: [i32; 6] = [
-    libc::SIGSEGV,
-    libc::SIGBUS,
-    libc::SIGILL,
-    libc::SIGFPE,
-    libc::SIGSYS,
-    libc::SIGABRT,
-];
 
 /// Asks the owner to serve a FUSE mount.
 fn hand_over(channel: &Channel, fuse: fs::File) -> io::Result<()> {

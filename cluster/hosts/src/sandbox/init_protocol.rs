@@ -50,7 +50,7 @@ impl ProgramSpec {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// The first request. Carries the pipe for [`ProgramExit`]s.
+    /// The first request. Carries the pipe for [`ProgramExit`]s, and optionally the channel for the crashes of children.
     Live(Box<Setup>),
     /// Starts a program. Carries its stdin, stdout and stderr.
     Start(ProgramSpec),
@@ -65,7 +65,13 @@ pub(crate) enum Request {
     },
     /// Stops all processes, and those that are started until [`Request::Resume`].
     Pause,
+    /// Continues all processes but those of paused programs.
     Resume,
+    /// Pauses or resumes a program by its PID inside the host, with all its processes.
+    PauseProgram {
+        pid: i32,
+        is_paused: bool,
+    },
     Alive,
     Connect(SocketAddrV4),
     AddAddress(Ipv4Addr),

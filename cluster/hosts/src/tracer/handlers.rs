@@ -13,6 +13,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::stat::stat;
 
 use super::arch::ABI;
+use super::children::{BIRTH_CALLS, Children, KILL_CALLS};
 use super::coverage::Gap;
 use super::procfs::{Proc, program_name};
 use super::ptrace::{Stop, Thread, next_stop};
@@ -38,6 +39,7 @@ pub struct Tracer {
     /// How the clock ran at the last notification. Setting it causes one.
     running: Option<SkewedClock>,
     tracees: Tracees,
+    children: Option<Children>,
     timers: TimerFds,
     /// Processes whose only handlers without `SA_RESTART` are for termination signals.
     unguarded: BTreeSet<Thread>,
@@ -76,6 +78,7 @@ impl Tracer {
         config: TracerConfig,
         proc: Proc,
         clock: Option<(TimePage, VdsoPatch)>,
+        children: Option<Children>,
     ) -> Tracer {
         // SAFETY: this ioctl takes an integer.
         let _ = unsafe {
@@ -92,6 +95,7 @@ impl Tracer {
             clock: clock.map(|(page, vdso)| Clock { page, vdso }),
             running: None,
             tracees: Tracees::default(),
+            children,
             timers: TimerFds::default(),
             unguarded: BTreeSet::new(),
             debuggers: Vec::new(),
@@ -113,13 +117,23 @@ impl Tracer {
             return;
         };
         loop {
-            let mut ready =
-                [self.listener.as_fd(), stops.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
+            let exits = self
+                .children
+                .as_ref()
+                .map_or(stops.as_fd(), |children| children.exits.0.as_fd());
+            let mut ready = [self.listener.as_fd(), stops.as_fd(), exits]
+                .map(|fd| PollFd::new(fd, PollFlags::POLLIN));
             let timeout = (!self.held_syncs.is_empty()).then_some(SYNC_POLL_MS);
             if poll(&mut ready, PollTimeout::from(timeout)).is_err() {
                 continue;
             }
-            let [calls, stopped] = ready.map(|fd| fd.revents().unwrap_or(PollFlags::POLLHUP));
+            let [calls, stopped, exited] =
+                ready.map(|fd| fd.revents().unwrap_or(PollFlags::POLLHUP));
+            if !exited.is_empty()
+                && let Some(children) = &mut self.children
+            {
+                children.collect_exits(&self.proc);
+            }
             if !stopped.is_empty() {
                 let _ = stops.read_signal();
                 self.handle_stops();
@@ -213,6 +227,12 @@ impl Tracer {
     fn decide(&mut self, notification: Notification) -> Answer {
         let Notification { thread, call, .. } = notification;
         match call.number {
+            number if BIRTH_CALLS.contains(&number) || KILL_CALLS.contains(&number) => {
+                self.children
+                    .iter_mut()
+                    .for_each(|children| children.observe(&self.proc, thread, &call));
+                return Answer::Continue;
+            }
             libc::SYS_rt_sigaction => self.note_handler(thread, &call),
             libc::SYS_ptrace => return self.yield_to_debugger(notification),
             _ if call.is_uninterruptible() => self.guard_if_exposed(thread),

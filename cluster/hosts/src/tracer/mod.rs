@@ -1,6 +1,7 @@
 //! System-call interception for a host: its own wall clock, and `sync` and `syncfs`, which Linux does not pass on to FUSE.
 //!
 //! The tracer is a process beside the host. A [`seccomp`] filter notifies it of these calls, and [`handlers`] answers them.
+//! It also observes the crashes of [`children`].
 //!
 //! # Clocks
 //!
@@ -12,6 +13,7 @@
 //! Only the wall clock is skewed, as after `date -s`; the monotonic clocks stay true.
 
 mod arch;
+mod children;
 mod coverage;
 mod deadlines;
 mod handlers;
@@ -26,7 +28,7 @@ mod vdso;
 
 use std::ffi::OsString;
 use std::fs::File;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::libc;
@@ -38,6 +40,7 @@ use super::error::{SetupFailure, SetupStep};
 use crate::disk::Disk;
 use crate::sandbox::channel::Channel;
 pub(crate) use arch::ABI;
+pub(crate) use children::can_observe_children;
 pub use coverage::ClockCoverage;
 use handlers::Tracer;
 use procfs::Proc;
@@ -179,9 +182,11 @@ impl TracerProcess {
         let _ = self.channel.send(&may_trace, &[]);
         // An error means that the host's setup failed.
         if let Ok(received) = self.channel.receive::<TracerConfig>()
-            && let Some(listener) = received.files.into_iter().next()
+            && let mut files = received.files.into_iter()
+            && let Some(listener) = files.next()
         {
-            Tracer::new(listener, received.message, self.proc, self.clock).serve();
+            let children = files.next().and_then(children::Children::new);
+            Tracer::new(listener, received.message, self.proc, self.clock, children).serve();
         }
     }
 }
@@ -216,26 +221,31 @@ impl TracerHandle {
     }
 
     /// Installs the seccomp filter for this process and its descendants, which needs `no_new_privs`. `disk` is the
-    /// host's directory, if it is on our FUSE disk. If the machine does not allow the filter, the kernel handles all
-    /// calls as usual.
-    pub fn install(&mut self, disk: Option<OsString>) {
+    /// host's directory, if it is on our FUSE disk. The crashes of children are sent to `crashes`. If the machine does
+    /// not allow the filter, the kernel handles all calls as usual, and `crashes` is closed.
+    pub fn install(&mut self, disk: Option<OsString>, crashes: Option<OwnedFd>) {
         let may_trace = self.channel.receive::<bool>();
         if may_trace.is_ok_and(|answer| !answer.message) && matches!(self.page, Some(Ok(_))) {
             self.page = Some(Err(SetupFailure::new(SetupStep::Trace, "", Errno::EPERM)));
         }
-        if let Err(failure) = self.try_install(disk)
+        if let Err(failure) = self.try_install(disk, crashes)
             && self.page.is_some()
         {
             self.page = Some(Err(failure));
         }
     }
 
-    fn try_install(&self, disk: Option<OsString>) -> Result<(), SetupFailure> {
+    fn try_install(
+        &self,
+        disk: Option<OsString>,
+        crashes: Option<OwnedFd>,
+    ) -> Result<(), SetupFailure> {
         let has_clock = matches!(self.page, Some(Ok(_)));
-        let installed = seccomp::install(has_clock, disk.is_some());
+        let installed = seccomp::install(has_clock, disk.is_some(), crashes.is_some());
         let (listener, is_killable) = installed.map_err(clock_failure("trace system calls"))?;
         let config = TracerConfig { is_killable, disk };
-        let sent = self.channel.send(&config, &[listener.as_fd()]);
+        let files = [&listener].into_iter().chain(&crashes).map(AsFd::as_fd);
+        let sent = self.channel.send(&config, &Vec::from_iter(files));
         sent.map_err(|error| SetupFailure::io(SetupStep::Clock, "talk", &error))
     }
 

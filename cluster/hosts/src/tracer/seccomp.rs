@@ -4,8 +4,10 @@ use std::os::fd::{FromRawFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::libc::{self, c_long, c_ulong, sock_filter, sock_fprog};
+use paxosctl_sim::lineage::CRASH_SIGNALS;
 
 use super::arch::ABI;
+use super::children::{BIRTH_CALLS, KILL_CALLS};
 
 /// A system call with its arguments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,12 +95,18 @@ const ARGS_OFFSET: u32 = 16;
 ///
 /// # Errors
 /// The machine does not allow it, or another listener is already installed.
-pub fn install(clock: bool, syncs: bool) -> nix::Result<(OwnedFd, bool)> {
+pub fn install(clock: bool, syncs: bool, children: bool) -> nix::Result<(OwnedFd, bool)> {
     let mut reported = if clock { clock_syscalls() } else { Vec::new() };
     if syncs {
         reported.extend([libc::SYS_sync, libc::SYS_syncfs].map(|call| (call, Vec::new())));
     }
-    reported.extend(signal_syscalls());
+    if clock || syncs {
+        reported.extend(signal_syscalls());
+    }
+    if children {
+        reported.extend(BIRTH_CALLS.map(|call| (call, Vec::new())));
+        reported.extend(KILL_CALLS.map(|call| (call, vec![one_of(1, CRASH_SIGNALS)])));
+    }
     let mut filter = filter(reported, NOTIFY);
     let mut listen = |flags| {
         let listener = install_with(flags | libc::SECCOMP_FILTER_FLAG_NEW_LISTENER, &mut filter)?;

@@ -59,4 +59,6 @@ pub struct Page {
     pub is_follow_up: AtomicBool,
     /// The number of threads that failpoints have stopped.
     pub firings: AtomicU64,
+    /// The number of child processes that have crashed.
+    pub crashes: AtomicU64,
 }

@@ -44,6 +44,7 @@ impl Machine {
             start,
             is_stopped: false,
             job_status: None,
+            was_signalled: false,
             inherited: Default::default(),
             vfork_parent: None,
             fault_action: None,

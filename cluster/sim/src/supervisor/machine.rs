@@ -24,6 +24,7 @@ use super::recorder::Recorder;
 use super::stalls::Stalls;
 use crate::abi::arch::Registers;
 use crate::abi::tracee::{Frame, Tid};
+use crate::lineage::ChildCrash;
 use crate::{GapKind, Options};
 
 pub type NodeId = usize;
@@ -54,6 +55,8 @@ pub struct Process {
     pub is_stopped: bool,
     /// The status of a stop or continuation that its parent has not waited for.
     pub job_status: Option<i32>,
+    /// Whether another process has sent it a crash signal.
+    pub was_signalled: bool,
     pub inherited: Inherited,
     pub vfork_parent: Option<ThreadId>,
     /// The kernel's `struct sigaction` that it last set for SIGSEGV.
@@ -198,6 +201,8 @@ pub struct Machine {
     pub preemption_odds: u32,
     pub stalls: Stalls,
     pub breakpoints: Breakpoints,
+    /// The crashes that the harness has not taken yet.
+    pub crashes: Vec<(NodeId, ChildCrash)>,
     /// The call at which the running thread has just stopped.
     pub stopped_call: Option<Frame>,
     /// The virtual time at which the subjects are left to a debugger.
@@ -254,6 +259,7 @@ impl Machine {
             random,
             stalls: Stalls::default(),
             breakpoints: Breakpoints::new(options.has_failpoints, options.coverage.take()),
+            crashes: Vec::new(),
             stopped_call: None,
             stop_at: None,
             nodes: Vec::new(),

@@ -4,6 +4,7 @@ mod beacon;
 mod breakpoints;
 mod calls;
 mod clock;
+mod crashes;
 mod descriptors;
 mod detach;
 mod image;

@@ -370,6 +370,9 @@ impl Machine {
             }
             _ => tid.set_signal_info(&self.delivered(tid.signal_info())),
         }
+        if crate::lineage::CRASH_SIGNALS.contains(&signal) {
+            self.note_crash_signal(process, tid, signal);
+        }
         signal
     }
 }

@@ -14,7 +14,7 @@ use super::LinkId;
 use crate::net::tcp::Segment;
 
 /// A host's number and a port.
-type Endpoint = (usize, u16);
+pub(super) type Endpoint = (usize, u16);
 
 #[derive(Debug)]
 pub(super) struct Connections {
@@ -125,10 +125,17 @@ impl Connections {
         self.open.remove(&key(way, segment));
     }
 
-    /// Forgets the connections of a host that has left.
-    pub fn close_all(&mut self, host: usize) {
-        self.open
-            .retain(|[(a, _), (b, _)], _| *a != host && *b != host);
+    /// Forgets the connections of a host that has left. Returns those that it has not closed, each as its own port and the peer.
+    pub fn close_all(&mut self, host: usize) -> Vec<(u16, Endpoint)> {
+        let mut half_open = Vec::new();
+        self.open.retain(|&[a, b], connection| {
+            let (own, peer) = if a.0 == host { (a, b) } else { (b, a) };
+            if own.0 == host && connection.closed_by != Some(host) {
+                half_open.push((own.1, peer));
+            }
+            own.0 != host
+        });
+        half_open
     }
 }
 

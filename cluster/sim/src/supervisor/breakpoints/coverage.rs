@@ -111,7 +111,9 @@ impl Breakpoints {
             && let Some(mut hit) = self.programs[id].probes.pending.remove(&address)
         {
             hit.at_us = self.run_time_us(now);
-            self.programs[id].probes.hits.push(hit);
+            if !self.has_ended {
+                self.programs[id].probes.hits.push(hit);
+            }
             self.journal.push(point);
             self.probe_sites(id, hit);
         }

@@ -79,7 +79,11 @@ impl Machine {
                 all.begin(self.now);
                 self.mark_residents();
             }
-            Request::End => self.mark_residents(),
+            Request::End => {
+                all.has_ended = true;
+                self.mark_residents();
+            }
+            Request::TakeCrashes(address) => return Reply::Crashes(self.take_crashes(address)),
             Request::Resolve(location) => return all.resolve(&location),
             Request::Arm(id, failpoint) => {
                 if let Some(name) = failpoint.location.function() {

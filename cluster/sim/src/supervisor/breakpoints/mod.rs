@@ -68,6 +68,8 @@ pub struct Breakpoints {
     /// The server whose program the harness is starting.
     launching: Option<usize>,
     began: Option<Nanos>,
+    /// Whether the run is over. The final stop of the servers adds no coverage.
+    has_ended: bool,
     programs: Vec<Program>,
     journal: Vec<Point>,
     armed: BTreeMap<usize, Armed>,
