@@ -27,7 +27,7 @@ reasons! {
         "Write `{name_or_ip}` for `{ip}` in the description's lists and advertised addresses.";
     Deviation "deviation" "A step waited for another, so the run did not follow its plan."
         "Leave more time between the steps that the report names, or let one follow the other with `when: {after: NAME}`.";
-    OmittedFault "omitted-fault" "The violated check may depend on a planned fault that was not injected."
+    OmittedFault "omitted-fault" "The violated check may depend on a planned fault that was not injected, or whose command failed."
         "Resolve what `faults-bit` reports, or declare the operator action `safe` if it is.";
     Starved "starved" "The machine was overloaded for long enough to explain a missed time limit."
         "Lower `--jobs`, then the loads' `clients` and `rate`, or use an idle machine.";

@@ -9,12 +9,14 @@ use super::context::Context;
 use crate::check::Doubt;
 use crate::check::presuppositions::{fault_dependency, retain_only};
 use crate::fault::FaultEffect;
-use crate::plan::{Fault, Plan, Trigger};
+use crate::plan::{Fault, Plan, Trigger, unsafe_action};
 use crate::saved::history::micros;
 use crate::saved::result::ReasonCode::OmittedFault;
 use crate::saved::result::{CheckResult, Outcome};
+use crate::under_test::{Action, NodeChange};
 
-/// Makes inconclusive the violated `checks` that may follow from a planned fault without a target, or whose trigger never fired.
+/// Makes inconclusive the violated `checks` that may follow from a planned fault without a target, whose trigger never fired, or whose
+/// command failed.
 pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
     let mut doubts = Vec::new();
     let omissions = omissions(context);
@@ -35,11 +37,28 @@ pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
     doubts
 }
 
-/// The planned faults that were not injected, each with the time at which it was due. For a triggered fault, that is a lower bound.
+/// The planned faults that were not injected, and the failed actions that are not `safe`, each with the time at which it was due. For a
+/// triggered fault, that is a lower bound.
 fn omissions<'a>(context: &Context<'a>) -> Vec<(u64, &'a Fault)> {
-    let omitted = context.injections.iter().filter(|it| !it.was_attempted());
-    let omissions = omitted.filter_map(|injection| {
+    let omissions = context.injections.iter().filter_map(|injection| {
         let fault = context.fault_of(injection)?;
+        let has_failed = injection.breaks.iter().any(|line| {
+            matches!(line.action, Action::Step { .. })
+                && line.changes.iter().any(NodeChange::is_noop)
+        });
+        // The checks know from its records how far a membership change has come.
+        let changes_members = |action: &String| {
+            context
+                .plan
+                .system
+                .description()
+                .is_some_and(|system| system.operator.membership(action).is_some())
+        };
+        let is_needed =
+            unsafe_action(context.plan, fault).is_some_and(|action| !changes_members(&action));
+        if injection.was_attempted() && !(has_failed && is_needed) {
+            return None;
+        }
         let armed = fault.when.as_ref().map(Trigger::earliest_arming);
         let due_us =
             micros(armed.unwrap_or_default()) + micros(fault.injection_time(injection.number));

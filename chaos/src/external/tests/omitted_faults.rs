@@ -10,7 +10,7 @@ use crate::plan::{Fault, Trigger, TriggerEvent, parse_fault};
 use crate::saved::history::{FaultStep, Line};
 use crate::saved::result::Outcome;
 use crate::system::{Claim, Command, OperatorAction, SafeTarget, System};
-use crate::under_test::Action;
+use crate::under_test::{Action, NodeChange};
 use crate::workload::Model;
 
 fn planned(run: &SyntheticRun, id: &str, text: &str) -> Fault {
@@ -92,6 +92,28 @@ fn only_an_omitted_step_of_a_procedure_withdraws_a_later_violation() {
         change(&mut run);
         let outcome = outcome(&run.check(), "linearizable");
         assert_eq!(outcome, Some(expected), "{name}");
+    }
+}
+
+#[test]
+fn a_failed_action_withdraws_a_later_violation_unless_it_is_safe() {
+    for (is_safe, expected) in [(false, Outcome::Inconclusive), (true, Outcome::Violated)] {
+        let mut run = omitted_kill(100);
+        run.lines.pop();
+        run.plan.faults = vec![planned(&run, "f1", "{at: 100ms, do: {promote: s1}}")];
+        let (nodes, step) = (vec!["s1".to_owned()], "promote".to_owned());
+        let failed = vec![NodeChange::noop("s1", "promote failed (exit 1)")];
+        add_action(
+            &mut run,
+            FaultStep::Break,
+            100,
+            Action::Step { nodes, step },
+            failed,
+        );
+        if is_safe {
+            declare_safe(&mut run);
+        }
+        assert_eq!(outcome(&run.check(), "linearizable"), Some(expected));
     }
 }
 
