@@ -37,14 +37,31 @@ pub(crate) fn check<T>(
                 continue;
             }
             let from_us = injection.in_force_us();
-            let to_us = injection.heal_started_us().unwrap_or(u64::MAX);
+            // Another fault may bring one of several nodes back for a while, which only interrupts this one.
+            let held = injection.held_nodes();
+            let last_heal_us = injection.heals.iter().map(|line| line.at_us).max();
+            let to_us = if held.is_empty() || injection.changes_members() {
+                injection.heal_started_us()
+            } else {
+                last_heal_us
+            };
+            let to_us = to_us.unwrap_or(u64::MAX);
             let mut during = requests
                 .candidates(from_us.saturating_add(1), to_us.saturating_sub(1))
                 .to_vec();
             during.sort_unstable();
             for index in during {
+                let out_until = |node: &&str| {
+                    base.connectivity
+                        .lifetimes
+                        .surely_out_until(node, invoked_us[index])
+                };
+                let until_us = held.iter().map(out_until).fold(to_us, u64::min);
+                if until_us <= invoked_us[index] {
+                    continue;
+                }
                 tried_here += 1;
-                if let Some(event) = happened(index, to_us) {
+                if let Some(event) = happened(index, until_us) {
                     findings.violate(|| describe(index, event, injection));
                 }
             }

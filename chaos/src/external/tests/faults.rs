@@ -385,6 +385,75 @@ fn ack_during_a_forbidden_window_is_a_violation() {
 }
 
 #[test]
+fn a_stop_of_one_paused_server_only_interrupts_the_forbidden_window() {
+    // The only request is acknowledged at 420 ms.
+    for (restart_ms, expected) in [(700, Outcome::Violated), (350, Outcome::Inconclusive)] {
+        let mut run = synthetic_run(
+            Model::Register,
+            Claim::Linearizable,
+            "ann 410..420 write x 1\nfinal 1000\nbob 1010..1020 read x 1",
+        );
+        let (s1, s2) = (|| "s1".to_owned(), || "s2".to_owned());
+        let (paused, resumed) = (
+            |node| NodeChange::Paused { node },
+            |node| NodeChange::Resumed { node },
+        );
+        let exited = NodeChange::Exited {
+            node: s1(),
+            status: "exit 0".to_owned(),
+        };
+        let started = NodeChange::Started { node: s1(), pid: 7 };
+        for (id, step, at_ms, action, changes) in [
+            (
+                "f1",
+                FaultStep::Break,
+                100,
+                Action::Pause {
+                    nodes: vec![s1(), s2()],
+                },
+                vec![paused(s1()), paused(s2())],
+            ),
+            (
+                "f2",
+                FaultStep::Break,
+                200,
+                Action::Resume { nodes: vec![s1()] },
+                vec![resumed(s1())],
+            ),
+            (
+                "f2",
+                FaultStep::Break,
+                210,
+                Action::Stop { nodes: vec![s1()] },
+                vec![exited],
+            ),
+            (
+                "f2",
+                FaultStep::Heal,
+                restart_ms,
+                Action::Start { nodes: vec![s1()] },
+                vec![started],
+            ),
+            (
+                "f1",
+                FaultStep::Heal,
+                800,
+                Action::Resume { nodes: vec![s2()] },
+                vec![resumed(s2())],
+            ),
+        ] {
+            add_action(&mut run, step, at_ms, action, changes);
+            if let Some(Line::Action(line)) = run.lines.last_mut() {
+                line.fault = id.to_owned();
+            }
+        }
+        run.plan.faults = vec![fault(parse_spec("pause: [s1, s2]"))];
+        run.plan.expect.no_ack_during = vec!["f1".to_owned()];
+        assert_eq!(outcome(&run.check(), "no-ack-during"), Some(expected));
+    }
+}
+
+#[test]
 fn a_server_that_dies_and_a_system_that_does_not_come_back_are_violations() {
     let mut run = append_run(0..0);
     run.lines.push(Line::Died {

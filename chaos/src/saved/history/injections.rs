@@ -91,6 +91,26 @@ impl Injection<'_> {
             .all(|line| !line.changes.is_empty() && line.changes.iter().all(NodeChange::is_noop))
     }
 
+    /// The nodes that the fault took down or paused. Empty if it installed rules or ran a command, which outlast those states.
+    pub(crate) fn held_nodes(&self) -> Vec<&str> {
+        let mut nodes = Vec::new();
+        for line in &self.breaks {
+            if matches!(
+                line.action,
+                Action::Links { .. } | Action::Machine { .. } | Action::Step { .. }
+            ) {
+                return Vec::new();
+            }
+            nodes.extend(line.changes.iter().filter_map(|change| match change {
+                NodeChange::Exited { node, .. } | NodeChange::Paused { node } => {
+                    Some(node.as_str())
+                }
+                _ => None,
+            }));
+        }
+        nodes
+    }
+
     /// Whether the fault may have been in effect at this time.
     pub fn active_at(&self, at_us: u64) -> bool {
         self.was_attempted()
@@ -125,7 +145,7 @@ impl Injection<'_> {
         }
     }
 
-    fn changes_members(&self) -> bool {
+    pub(crate) fn changes_members(&self) -> bool {
         let actions = self.breaks.iter().map(|line| &line.action);
         actions.into_iter().all(Action::changes_members)
     }

@@ -185,6 +185,15 @@ impl ProcessStates {
             .is_some_and(|span| span.surely(at_us))
     }
 
+    /// The time until which the process, or its server, certainly stayed down or paused. `at_us` if it was neither.
+    pub(crate) fn surely_out_until(&self, node: &str, at_us: u64) -> u64 {
+        let spans =
+            [&self.down, &self.paused].map(|all| [node, server_of(node)].map(|name| all.get(name)));
+        let mut spans = spans.into_iter().flatten().flatten().flatten();
+        let current = spans.find(|span| span.surely(at_us));
+        current.map_or(at_us, |span| self.surely_out_until(node, span.surely_to_us))
+    }
+
     /// The first time at or after `at_us` at which the process was certainly down; `u64::MAX` if there is none.
     pub fn next_down(&self, node: &str, at_us: u64) -> u64 {
         let next = first_span(&self.down, node, |span| span.surely_to_us > at_us);
@@ -265,7 +274,10 @@ impl ProcessStates {
 
     fn went_down(&mut self, node: &str, at_us: u64, done_us: u64) {
         // A dead process is no longer paused. The two spans leave no gap.
-        close(&mut self.paused, node, done_us, done_us);
+        let has_ended = |name: &&String| *name == node || server_of(name) == node;
+        for name in Vec::from_iter(self.paused.keys().filter(has_ended).cloned()) {
+            close(&mut self.paused, &name, done_us, done_us);
+        }
         let spans = self.down.entry(node.to_string()).or_default();
         if spans.last().is_none_or(|span| span.to_us != u64::MAX) {
             spans.push(FaultSpan::open(at_us, done_us));
