@@ -422,9 +422,9 @@ fn describe_changes(changes: &[NodeChange]) -> String {
             NodeChange::Paused { node } => (node, "paused".into()),
             NodeChange::Resumed { node } => (node, "resumed".into()),
             NodeChange::Links { node, .. } => (node, "applied".into()),
-            NodeChange::LinksLater { node, .. } => (node, "applies after its restart".into()),
+            NodeChange::LinksLater { node, .. } => (node, "applies once it runs again".into()),
             NodeChange::Machine { node, .. } => (node, "applied".into()),
-            NodeChange::MachineLater { node, .. } => (node, "applies after its restart".into()),
+            NodeChange::MachineLater { node, .. } => (node, "applies once it runs again".into()),
             NodeChange::Clock {
                 node,
                 before_us,

@@ -57,7 +57,7 @@ impl ChatBackend {
         let (unknown, deadline) = (vec![None; names.len()], monotonic() + LOAD_TIMEOUT);
         let changes = self.await_changes(names, unknown, deadline, |target, name, late| {
             let Some(node) = target.find(name) else {
-                return Some(NodeChange::never_started(name));
+                return Some(NodeChange::noop(name, "it is not in the cluster"));
             };
             if is_loaded(node) {
                 return Some((update.loaded)(name.to_owned(), update.generation));
