@@ -10,4 +10,5 @@ mod interactive_faults;
 mod io_faults;
 pub mod overlapping_faults;
 mod self_reports;
+mod processes;
 mod storage_location;

@@ -91,6 +91,7 @@ fn after_deviation(base: &CheckBase, checks: &[CheckResult]) -> Vec<Doubt> {
     };
     let mut deaths = base.record.deaths.iter();
     let has_crash = !base.circumstances.shutdown_crashes.is_empty()
+        || !base.circumstances.child_crashes.is_empty()
         || deaths.any(|death| {
             let status = ExitStatus::parse(&death.status);
             !matches!(status, ExitStatus::Code(_)) || status.crash(&death.last_lines).is_some()

@@ -4,13 +4,16 @@ use paxosctl_text::{count, sanitize};
 
 use super::{CheckBase, Findings};
 use crate::saved::history::output_index::starts_stack_trace;
+use crate::saved::record::ProcessCrash;
 use crate::saved::result::{CheckResult, ReasonCode, Violation, ViolationKind};
-use crate::under_test::reports_fault;
+use crate::under_test::{ExitStatus, reports_fault};
 
 /// Number of a dead process's last output lines that are quoted in the violation.
 const OUTPUT_LINES: usize = 5;
 /// Number of lines that are quoted from the top of a stack trace.
 const STACK_LINES: usize = 12;
+/// The longest time between the crash of a child and the exit that reports it.
+const SAME_CRASH_US: u64 = 1_000_000;
 
 /// The last lines, or the top of a stack trace that begins above them.
 fn excerpt(lines: &[String]) -> Vec<String> {
@@ -45,28 +48,52 @@ fn excerpt(lines: &[String]) -> Vec<String> {
         .collect()
 }
 
+/// The time, node, status, output and description of a crash.
+fn describe_crash(crash: &ProcessCrash) -> (u64, &String, &String, &Vec<String>, String) {
+    let event = match &crash.child {
+        Some(name) => format!("had a child process `{}` that crashed", sanitize(name)),
+        None => "crashed while it shut down".to_owned(),
+    };
+    (
+        crash.at_us,
+        &crash.node,
+        &crash.status,
+        &crash.last_lines,
+        event,
+    )
+}
+
 /// `processes` is the total number of processes in the run.
 pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
     let mut findings = Findings::new(base, "nodes-alive");
-    let deaths = base.record.deaths.iter().map(|it| {
+    let deaths = base.record.deaths.iter().map(|death| {
+        let event = "exited unexpectedly".to_owned();
         (
-            it.at_us,
-            &it.node,
-            &it.status,
-            &it.last_lines,
-            "exited unexpectedly",
+            death.at_us,
+            &death.node,
+            &death.status,
+            &death.last_lines,
+            event,
         )
     });
-    let crashes = base.circumstances.shutdown_crashes.iter().map(|it| {
-        (
-            it.at_us,
-            &it.node,
-            &it.status,
-            &it.last_lines,
-            "crashed while it shut down",
-        )
-    });
-    for (at_us, node, status, last_lines, event) in deaths.chain(crashes) {
+    let at_shutdown = base.circumstances.shutdown_crashes.iter();
+    let exits = Vec::from_iter(deaths.chain(at_shutdown.map(describe_crash)));
+    // A wrapper script or a daemon's launcher passes the crash of its child on.
+    let is_passed_on = |child: &&ProcessCrash| {
+        exits.iter().any(|(at_us, node, status, ..)| {
+            **node == child.node
+                && at_us.abs_diff(child.at_us) < SAME_CRASH_US
+                && ExitStatus::parse(status).signal() == ExitStatus::parse(&child.status).signal()
+        })
+    };
+    let children = base
+        .circumstances
+        .child_crashes
+        .iter()
+        .filter(|child| !is_passed_on(child));
+    for (at_us, node, status, last_lines, event) in
+        exits.iter().cloned().chain(children.map(describe_crash))
+    {
         findings.violate(|| {
             let output = excerpt(last_lines);
             let output: Vec<&str> = output.iter().map(String::as_str).collect();
@@ -92,7 +119,10 @@ pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
         }
     }
     findings.count_as(None, "process", "exited unexpectedly");
-    let summary = count(processes as u64, "process").replace("processs", "processes");
+    let mut summary = count(processes as u64, "process").replace("processs", "processes");
+    if base.circumstances.has_unobserved_children {
+        summary += "; child processes were not observed, which needs Linux 6.15 and seccomp";
+    }
     findings.finish(processes as u64, summary)
 }
 

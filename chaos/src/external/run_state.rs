@@ -115,7 +115,8 @@ impl StateTracker for ExternalRunState {
 
     fn ended(&mut self, node: &str) {
         self.down.insert(node.to_owned());
-        self.paused.remove(node);
+        self.paused
+            .retain(|paused| paused != node && server_of(paused) != node);
     }
 
     fn observe(&mut self, observation: &Observation) {

@@ -97,22 +97,40 @@ pub fn reports_fault(line: &str) -> bool {
 }
 
 impl ExitStatus {
+    /// The signal that ended the process, or the child of a shell.
+    pub(crate) fn signal(&self) -> Option<i32> {
+        match *self {
+            ExitStatus::Code(code @ 129..=159) => Some(code - 128),
+            ExitStatus::Signal(signal) => Some(signal),
+            _ => None,
+        }
+    }
+
     /// The kind of crash that this status and the process's last output show, if any.
     pub fn crash(&self, output: &[String]) -> Option<Crash> {
-        let signal = match *self {
-            ExitStatus::Code(0) => return None,
-            // A shell reports the signal of its child like this.
-            ExitStatus::Code(code) => code.saturating_sub(128),
-            ExitStatus::Signal(signal) => signal,
-            _ => 0,
-        };
-
+        if *self == ExitStatus::Code(0) {
+            return None;
+        }
+        let signal = self.signal().unwrap_or(0);
         if FAULT_SIGNALS.contains(&signal) || output.iter().any(|line| reports_fault(line)) {
             return Some(Crash::Fault);
         }
         (ABORT_SIGNALS.contains(&signal) || shows_panic(self, output, 1))
             .then_some(Crash::Abort)
             .or_else(|| shows_panic(self, output, MAX_LAST_LINES).then_some(Crash::Unclear))
+    }
+
+    /// Whether a process that was asked to stop has crashed, given its output since then. It has not if it died of the request.
+    pub fn is_shutdown_crash(&self, output: &[String]) -> bool {
+        let is_interrupted = self.signal().is_some()
+            || output
+                .iter()
+                .any(|line| line.starts_with("KeyboardInterrupt"));
+        match self.crash(output) {
+            Some(Crash::Fault) => true,
+            Some(Crash::Abort) => !is_interrupted || self.crash(&[]).is_some(),
+            Some(Crash::Unclear) | None => false,
+        }
     }
 
     /// Whether one of these messages explains the exit: the process printed it, and no uncaught error or fault followed.
@@ -157,6 +175,29 @@ mod tests {
             let output = Vec::from_iter(output.lines().map(str::to_owned));
             let is_announced = ExitStatus::Code(code).is_announced(&output, &["evicted".into()]);
             assert_eq!(is_announced, expected, "{output:?}");
+        }
+    }
+
+    #[test]
+    fn dying_of_a_stop_request_is_no_crash() {
+        let trace = "Traceback (most recent call last):\n  File \"kv.py\", line 9, in <module>";
+        for (status, output, expected) in [
+            ("signal 6", String::new(), true),
+            ("exit 139", String::new(), true),
+            ("exit 2", "panic: closed\ngoroutine 1".to_owned(), true),
+            ("exit 1", format!("{trace}\nKeyError: 3"), true),
+            ("exit 1", format!("{trace}\nKeyboardInterrupt"), false),
+            ("signal 2", format!("{trace}\nKeyboardInterrupt"), false),
+            (
+                "exit 143",
+                "Exception in thread \"main\" X".to_owned(),
+                false,
+            ),
+            ("exit 3", "no peers".to_owned(), false),
+        ] {
+            let lines = Vec::from_iter(output.lines().map(str::to_owned));
+            let is_crash = ExitStatus::parse(status).is_shutdown_crash(&lines);
+            assert_eq!(is_crash, expected, "{status}: {output}");
         }
     }
 

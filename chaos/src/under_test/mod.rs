@@ -133,6 +133,12 @@ pub trait Backend {
         Circumstances::default()
     }
 
+    /// Stops all servers once a complete run has collected its evidence, and adds their crashes to its circumstances.
+    fn final_stop(&mut self, _circumstances: &mut Circumstances) {}
+
+    /// Takes servers off the network, right before a power loss kills them. Their peers then see no connection close.
+    fn unplug(&mut self, _servers: &[String]) {}
+
     /// Whether a client has been told to leave and still runs, so that it cannot join again yet.
     fn is_leaving(&mut self, _client: &str) -> bool {
         false

@@ -135,6 +135,9 @@ fn view(status: &SystemStatus) -> ClusterView {
         if !server.is_up() || server.is_stopping {
             view.down.insert(server.name.clone());
         }
+        let paused = server.processes.iter().filter(|process| process.is_paused);
+        view.paused
+            .extend(paused.map(|process| process.name.clone()));
         let ended = server.processes.iter().filter(|one| one.ended.is_some());
         view.down.extend(ended.map(|process| process.name.clone()));
     }
@@ -148,6 +151,7 @@ mod tests {
 
     fn server(name: &str, processes: &[(&str, bool)]) -> ServerStatus {
         let processes = processes.iter().map(|(process, is_up)| ProcessStatus {
+            is_paused: false,
             name: (*process).to_owned(),
             pid: Some(7),
             ended: (!is_up).then(|| "signal 9".to_owned()),

@@ -83,7 +83,7 @@ impl Holds {
         self.has(node, Hold::Down) || self.has(server_of(node), Hold::Down)
     }
 
-    fn has(&self, node: &str, hold: Hold) -> bool {
+    pub fn has(&self, node: &str, hold: Hold) -> bool {
         self.0.get(node).is_some_and(|(held, _)| *held == hold)
     }
 
@@ -106,9 +106,10 @@ impl Holds {
     /// Drops the holds that an observed change has overtaken.
     pub fn observe(&mut self, change: &NodeChange) {
         match change {
-            NodeChange::Exited { node, .. } | NodeChange::Resumed { node } => {
-                self.free(node, Hold::Paused)
-            }
+            NodeChange::Exited { node, .. } => self.0.retain(|held, (hold, _)| {
+                *hold != Hold::Paused || (held != node && server_of(held) != node)
+            }),
+            NodeChange::Resumed { node } => self.free(node, Hold::Paused),
             NodeChange::Started { node, .. } | NodeChange::Left { node, .. } => {
                 drop(self.0.remove(node))
             }

@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use paxosctl_faults::host::HostFaultRule;
 use paxosctl_faults::link::Rule;
 
-use super::{intersection, members, rules};
-use crate::fault::{FaultEffect, FaultSpec};
+use super::{members, rules};
+use crate::fault::{DiskDamage, FaultEffect, FaultSpec};
+use crate::name::server_of;
 use crate::schedule::ResolvedTarget;
 use crate::under_test::Action;
 
@@ -46,8 +47,13 @@ impl Injection {
         let mut up = nodes.clone();
         up.retain(|node| !states.down.contains(node));
         // A paused process handles SIGTERM only once it continues.
+        let is_target = |node: &&String| {
+            nodes
+                .iter()
+                .any(|target| target == *node || target == server_of(node))
+        };
         let resume = Action::Resume {
-            nodes: intersection(&nodes, states.paused),
+            nodes: states.paused.iter().filter(is_target).cloned().collect(),
         };
         let (mut actions, last) = match spec.effect() {
             FaultEffect::Kill => (Vec::new(), Action::Kill { nodes }),
@@ -92,5 +98,20 @@ impl Injection {
         actions.retain(|action| !action.has_no_nodes());
         actions.push(last);
         Injection::Actions(actions)
+    }
+
+    /// The servers that lose power, which [`Backend::unplug`](crate::under_test::Backend::unplug) needs before the first action.
+    pub fn powered_off(&self) -> &[String] {
+        match self {
+            Injection::Actions(actions) => match actions.last() {
+                Some(Action::Damage {
+                    nodes,
+                    damage: DiskDamage::PowerLoss { .. },
+                    ..
+                }) => nodes,
+                _ => &[],
+            },
+            _ => &[],
+        }
     }
 }

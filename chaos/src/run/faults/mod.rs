@@ -93,7 +93,9 @@ impl Run<'_> {
         };
         let seed = derive_seed(self.seed, &fault.id, u64::from(injection.number));
         let nodes = resolved.names();
-        let actions = match Injection::new(&fault.id, &fault.spec, &resolved, states, seed) {
+        let means = Injection::new(&fault.id, &fault.spec, &resolved, states, seed);
+        self.backend.unplug(means.powered_off());
+        let actions = match means {
             Injection::LinkRules(rules) => {
                 self.faults.links.insert(injection, rules);
                 self.apply_links(&cause, nodes);
@@ -171,9 +173,23 @@ impl Run<'_> {
                 reason,
             );
         }
-        if !nodes.is_empty() {
-            let paused = nodes.clone();
-            self.act_at_once(cause, Action::Pause { nodes: paused });
+        let (held, running): (Vec<String>, Vec<String>) =
+            (nodes.iter().cloned()).partition(|node| self.faults.holds.has(node, Hold::Paused));
+        if !held.is_empty() {
+            // This fault joins those that keep the nodes paused.
+            let changes = Vec::from_iter(
+                held.iter()
+                    .map(|node| NodeChange::Paused { node: node.clone() }),
+            );
+            self.record_noop(
+                cause,
+                held.clone(),
+                Action::Pause { nodes: held },
+                (changes, None),
+            );
+        }
+        if !running.is_empty() {
+            self.act_at_once(cause, Action::Pause { nodes: running });
         }
         for node in intersection(&nodes, self.tracker.paused()) {
             self.faults.holds.add(&node, Hold::Paused, injection);

@@ -48,7 +48,12 @@ pub struct Circumstances {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub client_outages: Vec<ClientOutage>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub shutdown_crashes: Vec<ShutdownCrash>,
+    pub shutdown_crashes: Vec<ProcessCrash>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub child_crashes: Vec<ProcessCrash>,
+    /// Whether this machine could not observe the crashes of the servers' child processes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_unobserved_children: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub allowed_exits: Vec<AllowedExit>,
     /// The servers whose readiness probe did not pass after healing.
@@ -155,11 +160,14 @@ pub struct ClientOutage {
     pub to_us: u64,
 }
 
-/// A process that was asked to stop, and died of a signal such as SIGSEGV instead.
+/// The crash of a process that was asked to stop, or of a child process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ShutdownCrash {
+pub struct ProcessCrash {
     pub at_us: u64,
     pub node: String,
+    /// The command name of a child process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub child: Option<String>,
     pub status: String,
     pub last_lines: Vec<String>,
 }

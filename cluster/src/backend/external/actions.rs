@@ -120,13 +120,24 @@ impl ExternalBackend {
     }
 
     fn pause(&mut self, name: &str, paused: bool) -> NodeChange {
-        if split_name(name).1.is_some() {
-            return NodeChange::noop(name, "only a whole server can be paused");
+        let node = name.to_owned();
+        if let (server, process @ Some(_)) = split_name(name) {
+            let Some(server) = self.server(server) else {
+                return NodeChange::never_started(name);
+            };
+            if paused && (!server.is_up(process) || server.sandbox.is_stopping()) {
+                return NodeChange::noop(name, "it is down");
+            }
+            return match (paused, server.pause_process(process, paused)) {
+                (true, true) => NodeChange::Paused { node },
+                (false, true) => NodeChange::Resumed { node },
+                (true, false) => NodeChange::noop(name, "it is paused"),
+                (false, false) => NodeChange::noop(name, "it is not paused"),
+            };
         }
         if let Some(change) = self.hold_pending_restarts(name, paused) {
             return change;
         }
-        let node = name.to_owned();
         let (is_up, sandbox) = match self.server(name) {
             Some(server) => (server.is_up(None), &mut server.sandbox),
             None => match self.worker(name) {

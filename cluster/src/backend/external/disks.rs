@@ -116,6 +116,10 @@ impl ExternalBackend {
                 }
                 let strikes = disk.strikes();
                 self.record_hits(index, strikes);
+                let is_healed = !self.has_disk_error(index);
+                if self.servers[index].disk_recovery.advance(is_healed) {
+                    self.servers[index].skip_output(None);
+                }
             }
         }
     }
@@ -134,6 +138,18 @@ impl ExternalBackend {
             let before = server.fault_hits.insert(hit.rule.clone(), hit.hits);
             let new = hit.hits.saturating_sub(before.unwrap_or_default());
             if new > 0 {
+                if self
+                    .host_faults
+                    .fatal_rule(&server.name, std::slice::from_ref(&hit.rule))
+                    .is_some()
+                {
+                    let is_move = self
+                        .host_faults
+                        .rules(&server.name)
+                        .iter()
+                        .any(|rule| rule.id == hit.rule && !rule.what.is_disk_fault());
+                    server.disk_recovery.restart(!is_move);
+                }
                 if hit.kills {
                     self.circumstances.cut_writes.push(CutWrite {
                         at_us,
@@ -170,6 +186,14 @@ impl ExternalBackend {
             .is_some_and(|id| !is_move(&id))
     }
 
+    /// Whether a fault has hit the server, and the server has not shown that it survived that.
+    pub(super) fn is_explained_by_fault(&self, index: usize, exit: &UnexpectedExit) -> bool {
+        let server = &self.servers[index];
+        let struck = Vec::from_iter(server.fault_hits.keys().cloned());
+        self.host_faults.fatal_rule(&server.name, &struck).is_some()
+            && server.disk_recovery.may_explain(&exit.last_lines)
+    }
+
     /// The observation for a server exit that its disk faults explain, if they do. Also kills the server's remaining
     /// processes.
     pub(super) fn expected_crash(
@@ -182,6 +206,9 @@ impl ExternalBackend {
             && ended.status.crash(&ended.last_lines) == Some(Crash::Fault)
             && !self.has_disk_error(index)
         {
+            return None;
+        }
+        if !self.is_explained_by_fault(index, ended) {
             return None;
         }
         let server = &mut self.servers[index];

@@ -353,6 +353,7 @@ impl NodeMap {
             .chain(program_paths(&self.description))
             .collect(),
             has_clock: self.clocks.is_some() && self.is_server(node),
+            observes_children: self.is_server(node),
             ..HostSpec::new(node, self.address(node)?, &self.data(node))
         })
     }

@@ -9,6 +9,7 @@ use paxosctl_text::message;
 
 use super::ExternalBackend;
 use super::readiness::Prober;
+use crate::clock::monotonic;
 
 /// Repeats the readiness probes of a long-lived cluster.
 #[derive(Debug, Default)]
@@ -100,6 +101,7 @@ impl ExternalBackend {
     }
 
     fn report_readiness(&mut self, index: usize, is_ready: bool) {
+        self.servers[index].ready_at = is_ready.then(monotonic);
         if is_ready {
             self.begin_serving(index);
         }

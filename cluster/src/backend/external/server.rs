@@ -1,6 +1,7 @@
 //! One server of an external system: its host, its directory and its processes.
 
 mod exits;
+mod signals;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -11,18 +12,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use paxosctl_engine::system::{
-    Command, Description, FileTemplate, Process, ReadinessProbe, Release, ServerSpec, StopSignal,
+    Command, Description, FileTemplate, Process, ReadinessProbe, Release, ServerSpec,
     UnmarkedProgram,
 };
 use paxosctl_engine::under_test::{ExitStatus, ExpectedExit};
-use paxosctl_hosts::internal::line_buffered_channel;
+use paxosctl_hosts::internal::{line_buffered_channel, probe_half_open};
 use paxosctl_hosts::{Disk, Network, Program, RootFs};
 
 use super::clocks::ServerClock;
 use super::container;
+use super::disk_recovery::DiskRecovery;
 use super::exec::Exec;
 use super::hooks::Hooks;
 use super::http_probe::HttpRequests;
@@ -47,6 +48,7 @@ pub struct Server {
     pub disk: Option<Disk>,
     /// Hit count of each disk fault rule.
     pub fault_hits: BTreeMap<String, u64>,
+    pub(super) disk_recovery: DiskRecovery,
     pub clock: ServerClock,
     pub spec: ServerSpec,
     /// The server's image, if it has one.
@@ -78,6 +80,8 @@ pub struct Server {
     pub has_used_network: bool,
     /// Monotonic time of the last start.
     pub started_at: Duration,
+    /// Monotonic time at which it became ready. `None` while it is starting.
+    pub(super) ready_at: Option<Duration>,
     /// Number of restarts by this paxosctl process.
     pub restarts: u64,
     /// Replacement programs from a rolling upgrade, by process name.
@@ -94,9 +98,14 @@ pub struct Server {
 struct ServerProcess {
     name: String,
     pid: Pid,
+    /// Its PID inside the host.
+    inner_pid: i32,
     output: OutputCapture,
-    /// The length of its log when it started.
+    log: PathBuf,
+    /// The offset in its log of the output that may explain its exit.
     log_offset: u64,
+    /// Whether it is paused on its own.
+    is_paused: bool,
     ending: ExpectedExit,
     ended: Option<ExitStatus>,
     /// Whether the command exited with 0 and left other processes, which then stand for it.
@@ -135,6 +144,7 @@ impl Server {
             clock,
             disk,
             fault_hits: BTreeMap::new(),
+            disk_recovery: DiskRecovery::default(),
             spec,
             rootfs,
             hooks: Hooks::default(),
@@ -152,6 +162,7 @@ impl Server {
             has_earlier_data: false,
             has_used_network: false,
             started_at: Duration::ZERO,
+            ready_at: None,
             restarts: 0,
             upgrades: BTreeMap::new(),
             release: Release::Current,
@@ -314,6 +325,16 @@ impl Server {
             self.sandbox = Sandbox::start_on(disk, rootfs, &self.name, map, network)?;
             self.clock.set_address(self.sandbox.address);
             self.clock.apply_to(&mut self.sandbox.host)?;
+            // The system must find its dead connections by itself. A client's would only waste an operation, or its timeout.
+            let servers = map.servers.iter().map(|server| &server.name);
+            probe_half_open(
+                network,
+                &self.name,
+                servers
+                    .chain(map.description.sidecars.keys())
+                    .cloned()
+                    .collect(),
+            );
         }
         Ok(())
     }
@@ -377,7 +398,8 @@ impl Server {
             };
             Ok((output, end.try_clone()?, end))
         };
-        let (output, stdout, stderr) = open().map_err(|error| StartError::File(path, error))?;
+        let (output, stdout, stderr) =
+            open().map_err(|error| StartError::File(path.clone(), error))?;
         let words = self.argv_in_image(&process);
         let program = self.program(&process.command, words.as_deref(), map)?;
         let mut program = program(stdout, stderr);
@@ -391,8 +413,15 @@ impl Server {
         self.programs.push(ServerProcess {
             name: process.name,
             pid,
+            inner_pid: self
+                .sandbox
+                .host
+                .pid_inside(pid)
+                .map_or(0, |pid| pid as i32),
             output,
+            log: path,
             log_offset,
+            is_paused: false,
             ending: ExpectedExit::Unasked,
             ended: None,
             is_daemon: false,
@@ -483,52 +512,6 @@ impl Server {
             .for_each(|process| process.output.drain());
     }
 
-    /// Signals all processes of the host, or the named one. Their exits are then expected.
-    pub fn signal(&mut self, process: Option<&str>, signal: Signal) {
-        let programs = self.programs.iter_mut();
-        for running in programs.filter(|running| running.matches(process)) {
-            // Any orderly exit is accepted: etcd dies from the signal, others exit with a code.
-            running.ending = ExpectedExit::Asked;
-            if process.is_some() && running.ended.is_none() {
-                self.sandbox.host.signal(running.pid, signal);
-            }
-        }
-        if process.is_none() {
-            self.sandbox.terminate(signal);
-            if let Some(disk) = self.disk.as_ref().filter(|_| signal == Signal::SIGKILL) {
-                disk.abandon_syncs();
-            }
-        }
-    }
-
-    /// Asks all processes, or the named one, to stop gracefully.
-    pub fn stop(&mut self, process: Option<&str>) {
-        let signal = match self.spec.stop {
-            None => return self.signal(process, Signal::SIGTERM),
-            Some(StopSignal::Terminate) => Signal::SIGTERM,
-            Some(StopSignal::Interrupt) => Signal::SIGINT,
-            Some(StopSignal::Quit) => Signal::SIGQUIT,
-            Some(StopSignal::HangUp) => Signal::SIGHUP,
-            Some(StopSignal::User1) => Signal::SIGUSR1,
-            Some(StopSignal::User2) => Signal::SIGUSR2,
-        };
-        let programs = self.programs.iter();
-        let meant = programs.filter(|running| running.matches(process));
-        if meant.clone().any(|running| running.is_daemon) {
-            // The daemon's PID is unknown, so signal every process.
-            return self.signal(process, signal);
-        }
-        // Signal only the started processes. Their children may interpret it differently: PostgreSQL's cancel their
-        // queries.
-        let names: Vec<String> = meant.map(|running| running.name.clone()).collect();
-        for name in names {
-            self.signal(Some(&name), signal);
-        }
-        if process.is_none() {
-            self.sandbox.resume();
-        }
-    }
-
     /// The exit status, once all processes of the host, or the named one, have exited.
     pub fn exit_status(&mut self, process: Option<&str>) -> Option<ExitStatus> {
         let statuses: Option<Vec<ExitStatus>> = (self.programs.iter())
@@ -555,6 +538,7 @@ impl Server {
                 name: self.node_name(&running.name),
                 // For a daemon, only its launcher's PID is known.
                 pid: (!running.is_daemon).then_some(running.pid.as_raw() as u32),
+                is_paused: running.is_paused,
                 ended: running.ended.as_ref().map(ExitStatus::to_string),
             })
             .collect()

@@ -150,6 +150,9 @@ impl ExternalBackend {
             cluster.mark_recovering();
         }
         let mut notes = cluster.start_servers(Policies::Apply, progress)?;
+        for server in &mut cluster.servers {
+            server.ready_at = Some(monotonic());
+        }
         if disks == InitialData::Empty {
             cluster.run_once_ready(progress)?;
         }
@@ -285,6 +288,7 @@ impl ExternalBackend {
             restarting: BTreeMap::new(),
             allowed_exits: Default::default(),
             settling: None,
+            has_final_stop: false,
             operations: Default::default(),
             numbers: IdCounters::default(),
             jobs: Default::default(),

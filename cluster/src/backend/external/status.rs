@@ -54,6 +54,9 @@ pub struct ProcessStatus {
     pub name: String,
     /// The PID outside the host. `None` for a daemon.
     pub pid: Option<u32>,
+    /// Whether it is paused on its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_paused: bool,
     /// The exit status, such as `exit 1`.
     pub ended: Option<String>,
 }

@@ -140,7 +140,11 @@ impl ExternalBackend {
         for server in &self.servers {
             let (state, name) = (Arc::clone(&self.watches.0), server.name.clone());
             if let Some(disk) = &server.disk {
-                disk.observe(move |event| lock(&state).on_file_event(&name, event));
+                let note_write = server.disk_recovery.observer();
+                disk.observe(move |event| {
+                    note_write(event);
+                    lock(&state).on_file_event(&name, event);
+                });
                 disk.observe_writes();
             }
         }

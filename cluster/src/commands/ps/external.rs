@@ -190,6 +190,7 @@ mod tests {
 
     fn server(name: &str, ended: &[Option<&str>]) -> ServerStatus {
         let processes = ended.iter().zip(70..).map(|(ended, pid)| ProcessStatus {
+            is_paused: false,
             name: format!("{name}/{pid}"),
             pid: Some(pid),
             ended: ended.map(str::to_owned),

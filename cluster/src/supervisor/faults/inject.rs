@@ -53,6 +53,7 @@ impl FaultOwner {
             injecting: Some(targets.clone()),
             ..ManualFault::default()
         };
+        system.backend().unplug(injection.powered_off());
         match (injection, &request.action) {
             (Injection::LinkRules(rules), _) => {
                 (fault.category, fault.link_rules) = (FaultCategory::Network, rules);

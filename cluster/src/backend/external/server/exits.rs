@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use super::super::events::FATAL_PANIC_DELAY;
-use paxosctl_engine::under_test::{CRASH_MARKERS, Crash, ExitStatus, ExpectedExit};
+use paxosctl_engine::under_test::{CRASH_MARKERS, ExitStatus, ExpectedExit};
+use paxosctl_hosts::ChildCrash;
 
 use super::{NodeMap, Server, ServerProcess};
 use crate::backend::common::output_capture::last_lines_from;
@@ -50,9 +51,9 @@ impl Server {
             }
             running.ended = Some(status.clone());
             if !status.is_expected(running.ending) {
-                unexpected.push(self.exit_record(index, status, map));
+                unexpected.push(self.exit_record(index, status));
             } else {
-                self.note_shutdown(index, status, map);
+                self.note_shutdown(index, status);
             }
         }
         let daemon = |running: &ServerProcess| running.is_daemon && running.ended.is_none();
@@ -63,19 +64,23 @@ impl Server {
             let status = self.take_orphan_crash().unwrap_or(ExitStatus::DaemonGone);
             self.programs[index].ended = Some(status.clone());
             match self.programs[index].ending {
-                ExpectedExit::Unasked => unexpected.push(self.exit_record(index, status, map)),
-                _ => self.note_shutdown(index, status, map),
+                ExpectedExit::Unasked => unexpected.push(self.exit_record(index, status)),
+                _ if self.sandbox.host.observes_children() => {
+                    self.note_shutdown(index, ExitStatus::DaemonGone)
+                }
+                _ => self.note_shutdown(index, status),
             }
         }
         // A stop signal ends a wrapper script at once, and orphans the server.
-        // Any other orphan that the server outlives was a helper.
+        // Any other orphan that the server outlives was a helper. Observing the children is more exact than either guess.
         if let Some(status) = self.take_orphan_crash()
+            && !self.sandbox.host.observes_children()
             && let Some(index) = self
                 .programs
                 .iter()
                 .position(|it| it.ending != ExpectedExit::Unasked)
         {
-            self.note_shutdown(index, status, map);
+            self.note_shutdown(index, status);
         }
         let exits = unexpected.iter().map(|exit| {
             (
@@ -104,19 +109,29 @@ impl Server {
     }
 
     /// Records a requested exit if it is a crash.
-    fn note_shutdown(&mut self, index: usize, status: ExitStatus, map: &NodeMap) {
+    fn note_shutdown(&mut self, index: usize, status: ExitStatus) {
         if status != ExitStatus::Signal(9) {
-            let exit = self.exit_record(index, status, map);
-            self.shutdown_crashes.extend(
-                (exit.status.crash(&exit.last_lines) == Some(Crash::Fault)).then_some(exit),
-            );
+            let exit = self.exit_record(index, status);
+            if exit.status.is_shutdown_crash(&exit.last_lines) {
+                self.shutdown_crashes.push(exit);
+            }
         }
     }
 
-    fn exit_record(&self, index: usize, status: ExitStatus, map: &NodeMap) -> UnexpectedExit {
+    /// The exit of a child process. `None` if it belongs to a probe or an action, or the server was not ready yet.
+    pub fn child_exit(&self, crash: &ChildCrash) -> Option<UnexpectedExit> {
+        let index = self
+            .programs
+            .iter()
+            .position(|running| running.inner_pid == crash.program)?;
+        (self.ready_at? <= crash.at)
+            .then(|| self.exit_record(index, ExitStatus::Signal(crash.signal)))
+    }
+
+    fn exit_record(&self, index: usize, status: ExitStatus) -> UnexpectedExit {
         let running = &self.programs[index];
         running.output.drain();
-        let log = self.output_log(&running.name, map);
+        let log = running.log.clone();
         let tail = |log: &PathBuf| last_lines_from(log, running.log_offset, LAST_LINES);
         let mut last_lines = tail(&log);
         let unmasked = self.unmasked_log(&running.name).as_ref().map(tail);

@@ -136,7 +136,7 @@ fn record() -> Result<Option<String>, Failure> {
         )?),
         (_, Some(description)) => {
             let note = &mut |text: &str| send(&Message::Note(text.into()));
-            Box::new(ExternalBackend::start_cluster(
+            let mut backend = ExternalBackend::start_cluster(
                 &plan,
                 description,
                 &nodes,
@@ -144,7 +144,9 @@ fn record() -> Result<Option<String>, Failure> {
                 seed,
                 interrupt.clone(),
                 note,
-            )?)
+            )?;
+            backend.enable_final_stop();
+            Box::new(backend)
         }
         _ => unreachable!("the chat has its own simulator"),
     };

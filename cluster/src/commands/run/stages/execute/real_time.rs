@@ -202,7 +202,7 @@ fn start_external(
         // Enable clock control: a kept cluster may get manual clock faults later.
         to_start.cluster.clocks.get_or_insert_default();
     }
-    let backend = ExternalBackend::start_cluster(
+    let mut backend = ExternalBackend::start_cluster(
         &to_start,
         description,
         &dir.nodes(),
@@ -211,5 +211,8 @@ fn start_external(
         run.interrupt.clone(),
         &mut |text| display.message(text),
     )?;
+    if run.keeper.is_none() {
+        backend.enable_final_stop();
+    }
     Ok(Cluster::External(backend.into()))
 }

@@ -1,0 +1,75 @@
+//! Decides when a server has survived a disk error, so that the error no longer explains its exit.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use paxosctl_hosts::{FileEvent, FileOperation};
+
+use crate::clock::monotonic;
+
+/// A server has recovered after this many successful writes since the heal, each at least [`WRITE_INTERVAL`] after the last.
+const RECOVERY_WRITES: u32 = 5;
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The words, in lower case, with which programs report an I/O error or damaged data.
+#[rustfmt::skip]
+const DAMAGE_WORDS: [&str; 25] = [
+    "corrupt", "damage", "checksum", "crc", "torn", "truncat", "short read", "short write", "partial", "incomplete",
+    "malformed", "decode", "unmarshal", "unexpected eof", "unexpected end", "could not read", "invalid page", "record",
+    "i/o error", "input/output error", "ioexception", "no space", "enospc", "fsync", "failed sync",
+];
+
+/// The evidence that a server's disk has worked since its last error.
+#[derive(Debug, Default)]
+pub(super) struct DiskRecovery {
+    /// Set by the disk's threads.
+    has_written: Arc<AtomicBool>,
+    /// The writes that count. `None` unless the last fault that hit the server was a disk error.
+    writes: Option<u32>,
+    /// The monotonic time from which the next write counts.
+    next_at: Duration,
+}
+
+impl DiskRecovery {
+    /// The observer of the disk's file operations.
+    pub fn observer(&self) -> impl Fn(&FileEvent) + use<> {
+        let has_written = Arc::clone(&self.has_written);
+        move |event| {
+            if event.is_done
+                && matches!(event.operation, FileOperation::Write | FileOperation::Sync)
+            {
+                has_written.store(true, Relaxed);
+            }
+        }
+    }
+
+    /// Notes the hit of a fault that may end the server.
+    pub fn restart(&mut self, is_disk_error: bool) {
+        self.writes = is_disk_error.then_some(0);
+    }
+
+    /// Counts the writes since the last call, and returns whether they have completed the recovery.
+    pub fn advance(&mut self, is_healed: bool) -> bool {
+        let has_written = self.has_written.swap(false, Relaxed);
+        if has_written
+            && is_healed
+            && monotonic() >= self.next_at
+            && let Some(writes) = &mut self.writes
+        {
+            (*writes, self.next_at) = (*writes + 1, monotonic() + WRITE_INTERVAL);
+            return *writes == RECOVERY_WRITES;
+        }
+        false
+    }
+
+    /// Whether an earlier disk error may explain an exit with this output since the recovery.
+    pub fn may_explain(&self, output: &[String]) -> bool {
+        let reports_damage = |line: &String| {
+            let line = line.to_lowercase();
+            // An indented line is a stack frame.
+            !line.starts_with([' ', '\t']) && DAMAGE_WORDS.iter().any(|word| line.contains(word))
+        };
+        self.writes < Some(RECOVERY_WRITES) || output.iter().any(reports_damage)
+    }
+}
