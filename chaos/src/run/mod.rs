@@ -238,9 +238,13 @@ impl Run<'_> {
         if let Err(RunAbort::Stopped) = phases {
             self.interrupt();
         }
-        let circumstances = Box::new(self.circumstances());
+        let mut circumstances = Box::new(self.circumstances());
+        let at_us = micros(self.backend.now());
+        if phases.is_ok() && self.crashes.crashed.is_empty() {
+            self.backend.final_stop(&mut circumstances);
+        }
         (self.sink)(Line::End {
-            at_us: micros(self.backend.now()),
+            at_us,
             interrupted: phases.is_err(),
             circumstances,
         });

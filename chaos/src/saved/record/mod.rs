@@ -21,7 +21,7 @@ pub use assertion_kind::{AssertionKind, AssertionStatus};
 pub use circumstances::TAKEOVER_TIME;
 pub use circumstances::{
     AllowedExit, Circumstances, ClientOutage, CpuWait, CutWrite, NameOutage, NewAddress,
-    PresumedLeader, ProbeDelay, Recreation, Removal, RoleLeader, ShutdownCrash, SidecarState,
+    PresumedLeader, ProbeDelay, ProcessCrash, Recreation, Removal, RoleLeader, SidecarState,
     ThreadHold,
 };
 pub use clock_gaps::ClockGaps;

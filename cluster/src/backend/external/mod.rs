@@ -12,6 +12,7 @@ mod closing;
 mod container;
 mod diagnose;
 mod digest_output;
+mod disk_recovery;
 mod disks;
 mod events;
 mod exec;
@@ -162,6 +163,8 @@ pub struct ExternalBackend {
     /// One readiness probe per server, while waiting for the system to settle.
     settling: Option<Vec<Prober>>,
     settle_limit: Duration,
+    /// Whether a complete run ends with a graceful stop of the servers.
+    has_final_stop: bool,
     operations: operator::Operations,
     numbers: IdCounters,
     jobs: JobTable<jobs::Job>,

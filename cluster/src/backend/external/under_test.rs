@@ -178,6 +178,21 @@ impl Backend for ExternalBackend {
         }
     }
 
+    fn final_stop(&mut self, circumstances: &mut Circumstances) {
+        if self.has_final_stop {
+            self.stop_servers(circumstances);
+        }
+    }
+
+    fn unplug(&mut self, servers: &[String]) {
+        // Without a breakable disk, the power loss is refused.
+        let is_target =
+            |server: &&mut super::Server| server.disk.is_some() && servers.contains(&server.name);
+        for server in self.servers.iter_mut().filter(is_target) {
+            server.sandbox.host.disconnect();
+        }
+    }
+
     fn cpu_waits(&self) -> &[CpuWait] {
         self.cpu.waits()
     }
