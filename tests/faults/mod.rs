@@ -9,6 +9,6 @@ mod interactive_disk_faults;
 mod interactive_faults;
 mod io_faults;
 pub mod overlapping_faults;
-mod self_reports;
 mod processes;
+mod self_reports;
 mod storage_location;
