@@ -36,7 +36,11 @@ impl Store {
         let value = match (flaw, function) {
             ("writes", "write") => return fail("read-only"),
             ("key", "write") if key == "k1" => return fail("read-only"),
-            ("errors", _) if self.requests.is_multiple_of(2) => return fail("overloaded"),
+            ("deletes", "delete") => return fail("internal error"),
+            ("full", "enqueue") if self.queue.len() >= 10 => return fail("queue full"),
+            ("errors" | "transactions", _) if self.requests.is_multiple_of(2) => {
+                return fail("overloaded");
+            }
             ("connections", _) if is_old => return fail("session expired"),
             ("lock", "acquire") if key == "k1" => return fail("busy"),
             ("consumers", "dequeue") if is_old => Value::Null,
@@ -45,13 +49,24 @@ impl Store {
                 *stored = self.requests.into();
                 stored.clone()
             }
-            (_, "release") => stored.take(),
+            (_, "release" | "delete") => stored.take(),
             (_, "write") => std::mem::replace(stored, request["value"].clone()),
             (_, "enqueue") => {
                 self.queue.push_back(request["value"].clone());
                 Value::Null
             }
             (_, "dequeue") => self.queue.pop_front().unwrap_or_default(),
+            (_, "txn") => {
+                let mut steps = request["value"].clone();
+                for step in steps.as_array_mut().expect("steps") {
+                    let stored = self.registers.entry(step[1].to_string()).or_default();
+                    if step[0] == "w" {
+                        *stored = step[2].clone();
+                    }
+                    step[2] = stored.clone();
+                }
+                steps
+            }
             _ => stored.clone(),
         };
         json!({"type": "ok", "value": value})
@@ -135,23 +150,28 @@ fn simulate(flaw: &str, seconds: u64, servers: u8, rest: &str) -> Value {
     require(&[Need::Hosts]);
     let env = json!({"NAME": "{name}", "PRIMARY": "{s1.ip}:7000", "FLAW": flaw, "SECONDS": seconds.to_string()});
     let clients = match flaw {
-        "client" | "lock" => json!({"run": role("hanging_client"), "env": env}),
+        "client" | "lock" | "connections" => json!({"run": role("hanging_client"), "env": env}),
         _ => json!({"speaks": "lines"}),
     };
-    let (workload, load) = match flaw {
-        "lock" => ("mutex", "keys: 3, arrivals: poisson"),
-        "consumers" => ("queue", "mix: {enqueue: 1, dequeue: 1}"),
-        _ => ("register", "keys: 8, mix: {read: 1, write: 1}"),
+    let (workload, claim, load) = match flaw {
+        "lock" => ("mutex", "linearizable", "keys: 3, arrivals: poisson"),
+        "consumers" => ("queue", "durable", "mix: {enqueue: 1, dequeue: 1}"),
+        "full" => ("queue", "durable", "mix: {enqueue: 4, dequeue: 1}"),
+        "transactions" => ("rw-register", "serializable", "keys: 3"),
+        "deletes" => (
+            "register",
+            "linearizable",
+            "keys: 2, mix: {read: 1, write: 2, delete: 1}",
+        ),
+        _ => (
+            "register",
+            "linearizable",
+            "keys: 8, mix: {read: 1, write: 1}",
+        ),
     };
     let servers_of_system =
         json!({"start": role("flawed_store"), "ready": {"tcp": 7000}, "env": env, "within": "12s"});
-    let system = json!({"name": "flawed", "servers": servers_of_system, "clients": clients, "workloads": [workload]});
-    // A linearizable queue may not answer that it is empty.
-    let claim = if flaw == "consumers" {
-        "durable"
-    } else {
-        "linearizable"
-    };
+    let system = json!({"name": "flawed", "servers": servers_of_system, "clients": clients, "supports": {"delete": true}, "workloads": [workload]});
     let workdir = Workdir::new();
     workdir.write_file(
         "plan.yaml",
@@ -185,14 +205,12 @@ fn each_service_must_come_back_within_the_time_of_a_start() {
     for (flaw, servers, text) in [
         ("writes", 1, "s1 answered a write"),
         ("server", 3, "s3 answered a"),
-        (
-            "key",
-            1,
-            "the key k1 answered a write earlier, but none in the 12.",
-        ),
+        ("key", 1, "the key k1 answered no write in the 12."),
+        ("deletes", 1, "no `delete` was answered"),
+        ("transactions", 1, "ended in errors"),
         ("lock", 1, "the lock k1 was free"),
         ("consumers", 1, "had waiting elements"),
-        ("connections", 1, "a process of load1 on s1"),
+        ("connections", 1, "a process of load1 was served"),
         ("errors", 1, "ended in errors, against 0 of"),
     ] {
         assert_violates(&simulate(flaw, LASTING, servers, ""), "settled", text);
@@ -202,6 +220,7 @@ fn each_service_must_come_back_within_the_time_of_a_start() {
 
 #[apply(slow!)]
 fn no_service_is_due_that_the_plan_excuses() {
+    assert_passes(&simulate("full", LASTING, 1, ""));
     assert_passes(&simulate("leader", LASTING, 3, ""));
     assert_passes(&simulate("key", LASTING, 1, "probe: false"));
 }

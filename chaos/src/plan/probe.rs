@@ -255,6 +255,10 @@ impl ProbeOps {
             (OpKind::Add, _) if self.model == Model::Counter => None,
             (OpKind::Add | OpKind::Append | OpKind::Enqueue, Some(element)) => Some(element),
             (OpKind::Txn, Some(steps)) if steps[0][0] == "append" => steps[0].get_mut(2),
+            // Each of its keys is written once.
+            (OpKind::Txn, Some(steps)) if self.model == Model::LongFork && steps[0][0] == "w" => {
+                steps[0].get_mut(1)
+            }
             _ => None,
         };
         if let Some(element) = element {

@@ -12,9 +12,9 @@ const REPORT_AFTER: Duration = Duration::from_secs(3);
 impl Run<'_> {
     /// The steps after the final reads. They write, so their operations stay out of the history.
     pub(super) fn retry_services(&mut self, settle: TimeLimit) -> Result<(), RunAbort> {
-        use ClosingStep::{Clients, Keys, Servers, StuckClients};
+        use ClosingStep::{Clients, ErrorRates, Keys, Servers, StuckClients};
         // The second roll call shows that a client's server still serves, if that client has failed.
-        for step in [Keys, Servers, Clients, Servers] {
+        for step in [Keys, Servers, Clients, ErrorRates, Servers] {
             self.close(step, settle)?;
         }
         let limit = TimeLimit {
@@ -75,7 +75,7 @@ fn awaited(step: ClosingStep) -> &'static str {
         ClosingStep::Consumers => "a consumer to get one of the waiting elements",
         ClosingStep::Keys => "the keys whose last operations failed",
         ClosingStep::Servers => "the servers to answer",
-        ClosingStep::Clients => "the errors of the clients to end",
+        ClosingStep::Clients | ClosingStep::ErrorRates => "the errors of the clients to end",
         ClosingStep::StuckClients => "the client processes that were replaced to answer",
         ClosingStep::Takeover => "the new servers to answer without the first",
     }

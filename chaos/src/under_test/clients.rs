@@ -12,8 +12,9 @@ pub enum ClosingStep {
     Keys,
     /// The roll call.
     Servers,
-    /// Client processes, and the error rates of loads.
+    /// Client processes.
     Clients,
+    ErrorRates,
     /// The wait for the client processes that were replaced.
     StuckClients,
     /// Kills the first member of a cluster that has grown, and asks the others.

@@ -179,8 +179,8 @@ fn check_roll_call(context: &Context, healed_us: u64, findings: &mut Findings) {
         };
         let error = shortfall.silent.iter().find_map(|it| it.1.error.as_deref());
         let message = format!(
-            "{who} {subject} in the {} after healing; {} of the {} that should answer did; the last error: {}",
-            time(roll_call.to_us.saturating_sub(healed_us)),
+            "{who} {subject} in the {}; {} of the {} that should answer did; the last error: {}",
+            super::services::describe_wait(context, roll_call.to_us.saturating_sub(healed_us)),
             shortfall.after,
             count(shortfall.before as u64, "server"),
             truncate(&sanitize(error.unwrap_or("no answer")), MAX_CHARS)

@@ -49,7 +49,7 @@ struct Failure {
 pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) {
     let mut failures = Vec::new();
     for record in &context.history.records {
-        let waited = time(record.at_us.saturating_sub(healed_us));
+        let waited = describe_wait(context, record.at_us.saturating_sub(healed_us));
         let (message, error, server) = match &record.fact {
             Fact::Retries(retries) if !retries.has_recovered => {
                 let Some((subject, server)) = describe(context, &retries.service) else {
@@ -57,13 +57,13 @@ pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) 
                 };
                 let attempts = count(retries.attempts, "attempt");
                 (
-                    format!("{subject} in the {waited} after healing, in {attempts}"),
+                    format!("{subject} in the {waited}, in {attempts}"),
                     &retries.error,
                     server,
                 )
             }
             Fact::LastingErrors(errors) if errors.latest.differs_significantly(errors.earlier) => (
-                format!("{waited} after healing, {}", describe_errors(errors)),
+                format!("{waited}, {}", describe_errors(errors)),
                 &errors.error,
                 None,
             ),
@@ -121,6 +121,16 @@ pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) 
     }
 }
 
+/// `7.00 s after healing`
+pub(super) fn describe_wait(context: &Context, length_us: u64) -> String {
+    let event = if context.injections.is_empty() {
+        "the traffic"
+    } else {
+        "healing"
+    };
+    format!("{} after {event}", time(length_us))
+}
+
 /// What a service did not do, and its server. `None` if that is no violation.
 fn describe(context: &Context, service: &Service) -> Option<(String, Option<String>)> {
     let name = |noun: &str, key: &Json| match key {
@@ -132,8 +142,9 @@ fn describe(context: &Context, service: &Service) -> Option<(String, Option<Stri
         Service::Key { key, is_write } => {
             let noun = if key.is_null() { "system" } else { "key" };
             let kind = if *is_write { "write" } else { "read" };
-            format!("{} answered a {kind} earlier, but none", name(noun, key))
+            format!("{} answered no {kind}", name(noun, key))
         }
+        Service::Deletion { function } => format!("no `{}` was answered", function.as_str()),
         Service::Lock { key } => format!("{} was free, but was not granted", name("lock", key)),
         // Otherwise the elements are lost, which another check reports.
         Service::Delivery { key } if was_drained(context, key) => {

@@ -11,6 +11,8 @@ use crate::workload::OpKind;
 pub enum Service {
     /// The writes or the reads of one key. The key is `null` if the workload has none.
     Key { key: Json, is_write: bool },
+    /// The deletions of keys or elements.
+    Deletion { function: OpKind },
     /// A lock that is provably free.
     Lock { key: Json },
     /// The delivery from a queue in which an element provably waits.

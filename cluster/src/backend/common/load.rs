@@ -129,9 +129,19 @@ pub struct RunningLoad {
     free: VecDeque<u32>,
     /// Per session, the number of operations in flight or overdue.
     outstanding: Vec<u32>,
-    /// Sessions that hold a lock, each with its release time and operation.
+    /// The sessions whose next operation is a given one, such as the release of a lock, each with its time.
     holders: Vec<(u32, Duration, Operation)>,
+    resumed: Option<Resumption>,
     is_done: bool,
+}
+
+/// The state of a load that samples its error rate after the run. It avoids the refusals that a healthy system may word like errors: its
+/// transactions run one at a time and so cannot conflict, and it dequeues each element at once, so that no queue fills up.
+#[derive(Debug)]
+struct Resumption {
+    /// The number of further turns that each begin with the previous response.
+    unpaced: u32,
+    has_open_txn: bool,
 }
 
 impl RunningLoad {
@@ -174,19 +184,43 @@ impl RunningLoad {
             free: VecDeque::new(),
             outstanding: vec![0; load.clients as usize],
             holders: Vec::new(),
+            resumed: None,
             is_done: false,
         }
     }
 
-    /// Continues a load that has ended, until it is dropped. Its first operations are sent without a pause.
+    /// Continues a load that has ended, until it is dropped. Its first operations follow each other without a pause.
     pub fn resume(&mut self, now: Duration, first: u32) {
         let pace = Pace {
             lasts: RESUMED_LENGTH,
             ..self.pace.clone()
         };
         self.turns = Pacer::new(pace, now);
-        self.outstanding.fill(first.div_ceil(self.pace.sessions));
-        self.free = (0..self.pace.sessions).collect();
+        self.outstanding.fill(0);
+        self.free.clear();
+        self.resumed = Some(Resumption {
+            unpaced: first,
+            has_open_txn: false,
+        });
+    }
+
+    /// The operation that must follow this one in its session, and its delay.
+    fn sequel(&self, completed: &CompletedOp) -> Option<(OpKind, Duration)> {
+        match (completed.operation.function, completed.outcome) {
+            (OpKind::Acquire, Outcome::Ok) => Some((OpKind::Release, LOCK_HOLD_TIME)),
+            (OpKind::Enqueue, Outcome::Ok) if self.resumed.is_some() => {
+                Some((OpKind::Dequeue, Duration::ZERO))
+            }
+            _ => None,
+        }
+    }
+
+    fn add_turn(&mut self, session: u32) {
+        let outstanding = &mut self.outstanding[session as usize];
+        *outstanding += 1;
+        if *outstanding == 1 {
+            self.free.push_back(session);
+        }
     }
 
     /// Takes the open watches of a load of the `watch` workload, which ends the load.
@@ -203,6 +237,10 @@ impl RunningLoad {
     pub fn name_keys(&mut self) {
         self.generator.enable_collection_keys();
     }
+}
+
+fn is_transaction(operation: &Operation) -> bool {
+    matches!(operation.function, OpKind::Txn | OpKind::Transfer)
 }
 
 impl OpSource {
@@ -223,11 +261,7 @@ impl OpSource {
             OpSource::FinalReads(left) => Some((0, None, left.next(now)?)),
             OpSource::Load(load) => {
                 while let Some(session) = load.turns.next(now, &mut load.rng) {
-                    let outstanding = &mut load.outstanding[session as usize];
-                    *outstanding += 1;
-                    if *outstanding == 1 {
-                        load.free.push_back(session);
-                    }
+                    load.add_turn(session);
                 }
                 let mut holders = load.holders.iter();
                 if let Some(due) =
@@ -236,18 +270,20 @@ impl OpSource {
                     let (session, _, release) = load.holders.remove(due);
                     return Some((session, None, release));
                 }
-                if load.turns.is_over(now) {
+                if load.turns.is_over(now) || load.resumed.iter().any(|it| it.has_open_txn) {
                     return None;
                 }
                 let first = load.free.iter().position(|session| is_free(*session))?;
                 let session = load.free.remove(first)?;
-                if let Some(kafka) = &mut load.kafka {
-                    return Some((session, None, kafka.generate(session)));
+                let operation = match (&mut load.kafka, &mut load.watch) {
+                    (Some(kafka), _) => kafka.generate(session),
+                    (_, Some(watch)) => watch.generate(session),
+                    _ => load.generator.generate(),
+                };
+                if let Some(resumed) = &mut load.resumed {
+                    resumed.has_open_txn = is_transaction(&operation);
                 }
-                if let Some(watch) = &mut load.watch {
-                    return Some((session, None, watch.generate(session)));
-                }
-                Some((session, None, load.generator.generate()))
+                Some((session, None, operation))
             }
         }
     }
@@ -256,17 +292,14 @@ impl OpSource {
     pub fn complete(&mut self, completed: &CompletedOp) {
         match self {
             OpSource::Single(_) => {}
-            // The session's turn continues until it releases the lock.
-            OpSource::Load(load)
-                if (completed.operation.function, completed.outcome)
-                    == (OpKind::Acquire, Outcome::Ok) =>
-            {
-                let release = Operation {
-                    function: OpKind::Release,
-                    ..completed.operation.clone()
+            // The session's turn continues with the sequel.
+            OpSource::Load(load) if let Some((function, delay)) = load.sequel(completed) => {
+                let sequel = Operation {
+                    function,
+                    key: completed.operation.key.clone(),
+                    value: None,
                 };
-                load.holders
-                    .push((completed.session, monotonic() + LOCK_HOLD_TIME, release));
+                (load.holders).push((completed.session, monotonic() + delay, sequel));
             }
             OpSource::Load(load) => {
                 let outstanding = &mut load.outstanding[completed.session as usize];
@@ -275,6 +308,13 @@ impl OpSource {
                     load.free.push_back(completed.session);
                 }
                 load.turns.on_response(completed.session);
+                if let Some(resumed) = &mut load.resumed {
+                    resumed.has_open_txn &= !is_transaction(&completed.operation);
+                    if let Some(left) = resumed.unpaced.checked_sub(1) {
+                        resumed.unpaced = left;
+                        load.add_turn((completed.session + 1) % load.pace.sessions);
+                    }
+                }
                 if let (Some(watch), OpKind::Poll) = (&mut load.watch, completed.operation.function)
                 {
                     watch.complete_poll(completed.session, completed.recorded());

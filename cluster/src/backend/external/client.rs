@@ -4,6 +4,7 @@
 
 mod process;
 mod session;
+mod spread;
 mod stuck;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,6 +38,8 @@ use crate::clock::monotonic;
 use crate::process::cpu_wait;
 use process::{ClientProcess, PendingOp};
 use session::SessionTracker;
+pub(super) use spread::lane_count;
+use spread::share;
 
 /// Time after which an operation without a response is indeterminate.
 pub(super) const OP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -93,23 +96,6 @@ pub struct Client {
     pub is_starting: bool,
     /// Log of the processes' stderr.
     stderr_log: Arc<OutputLog>,
-}
-
-/// Concurrency of a client's next process, so that work is spread as evenly as possible over all servers. `others` is
-/// the concurrency of the existing processes.
-fn share(wanted: u32, others: u32, process: usize, servers: usize) -> u32 {
-    let left = servers.saturating_sub(process).max(1) as u32;
-    let max = wanted.div_ceil(servers.max(1) as u32).max(1);
-    let missing = wanted.saturating_sub(others);
-    missing.div_ceil(left).clamp(1, max)
-}
-
-/// The number of servers that a client's processes are spread over; 1 if the program chooses its server by itself.
-pub(super) fn lane_count(client: &str, map: &NodeMap) -> usize {
-    match map.own_server_name(client, ProcessShare::WHOLE) {
-        Some(_) => map.layout.client_servers().len(),
-        None => 1,
-    }
 }
 
 impl Client {
@@ -582,27 +568,4 @@ impl Client {
 
 fn stderr_path(client: &str, map: &NodeMap) -> PathBuf {
     map.dir(client).join("stderr.log")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::share;
-
-    #[test]
-    fn work_is_spread_over_all_servers() {
-        let spread = |wanted: u32, servers: usize| {
-            let mut shares = Vec::new();
-            while shares.iter().sum::<u32>() < wanted {
-                let others = shares.iter().sum();
-                shares.push(share(wanted, others, shares.len(), servers));
-            }
-            shares
-        };
-        assert_eq!(spread(4, 3), [2, 1, 1]);
-        assert_eq!(spread(6, 5), [2, 1, 1, 1, 1]);
-        assert_eq!(spread(6, 3), [2, 2, 2]);
-        assert_eq!(spread(1, 3), [1]);
-        // One process exited after all had started: its replacement gets the same share.
-        assert_eq!(share(6, 4, 3, 3), 2);
-    }
 }

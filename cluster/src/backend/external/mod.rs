@@ -296,7 +296,7 @@ impl ExternalBackend {
         for worker in &mut self.clients {
             let before = self.inbox.len();
             worker.pump(since, &self.map, &mut self.numbers, &mut self.inbox);
-            if self.closing.is_after_history() {
+            if !worker.is_recorded {
                 self.inbox.truncate(before);
             }
             worker.track_outage(since, &mut self.circumstances.client_outages);
@@ -378,7 +378,7 @@ impl ExternalBackend {
             generated.rest_keys(&self.shared_keys);
         }
         let source = OpSource::Load(Box::new(generated));
-        self.closing.note_load(name);
+        self.closing.note_load(name, load);
         if let Err(error) = self.join(name, load.clients) {
             self.inbox.push(not_started(name, &error));
             let name = name.to_owned();

@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use paxosctl_engine::external::check::is_error_response;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::probe::{self, Target};
 use paxosctl_engine::saved::record::{Answers, Attendance};
@@ -18,7 +17,7 @@ use super::ExternalBackend;
 use super::client::{ClientKind, lane_count};
 use super::node_map::ProcessShare;
 use super::start::StartError;
-use super::worker::Worker;
+use super::worker::{Worker, is_error};
 use crate::clock::monotonic;
 
 /// Pause before a server is asked again.
@@ -231,7 +230,7 @@ impl ExternalBackend {
             };
             // One of the plan's own operations may be refused, as a lock is that is taken.
             let is_refusal = self.probe.served_ops.is_some()
-                && !is_error_response(
+                && !is_error(
                     call.operation.function,
                     response.outcome,
                     response.error.as_deref(),

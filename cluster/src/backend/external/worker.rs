@@ -91,6 +91,16 @@ fn normalize(mut returned: CompletedOp, model: Model) -> CompletedOp {
     returned
 }
 
+/// Whether an operation neither succeeded nor was refused. Accounts may be overdrawn, so only an abort refuses a transfer.
+pub(super) fn is_error(function: OpKind, outcome: Outcome, error: Option<&str>) -> bool {
+    let function = if function == OpKind::Transfer {
+        OpKind::Txn
+    } else {
+        function
+    };
+    is_error_response(function, outcome, error)
+}
+
 /// What the closing phase needs to know of a completed operation.
 #[derive(Debug)]
 pub struct Completion {
@@ -100,7 +110,6 @@ pub struct Completion {
     pub operation: Operation,
     pub outcome: Outcome,
     pub has_value: bool,
-    /// Whether it neither succeeded nor was refused.
     pub is_error: bool,
     pub error: Option<String>,
     pub server: Option<String>,
@@ -117,6 +126,8 @@ pub struct Worker {
     processes: Vec<Option<(u64, Option<Pid>)>>,
     /// The index of its current outage among those of the run.
     outage: Option<usize>,
+    /// Whether its operations enter the history. Those after the final reads do not.
+    pub is_recorded: bool,
     /// The backend takes these.
     pub completions: Vec<Completion>,
 }
@@ -138,6 +149,7 @@ impl Worker {
             source,
             model: map.workload,
             outage: None,
+            is_recorded: true,
             completions: Vec::new(),
         })
     }
@@ -245,7 +257,7 @@ impl Worker {
                     .value
                     .as_ref()
                     .is_some_and(|value| !value.is_null()),
-                is_error: is_error_response(
+                is_error: is_error(
                     returned.operation.function,
                     returned.outcome,
                     returned.error.as_deref(),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::record::StuckClient;
-use paxosctl_engine::workload::OpKind;
+use paxosctl_engine::workload::Operation;
 
 use super::process::ClientProcess;
 use super::{Client, ClientKind, OP_TIMEOUT, READER};
@@ -34,8 +34,14 @@ impl Client {
         !self.stuck.is_empty()
     }
 
-    /// Updates the records of the stuck processes, and ends those that have answered. The run began at the monotonic time `since`.
-    pub fn track_stuck(&mut self, since: Duration, records: &mut Vec<StuckClient>) {
+    /// Updates the records of the stuck processes, and ends those that have answered or only have requests that `may_block`.
+    /// The run began at the monotonic time `since`.
+    pub fn track_stuck(
+        &mut self,
+        since: Duration,
+        records: &mut Vec<StuckClient>,
+        may_block: impl Fn(&Operation) -> bool,
+    ) {
         let mut numbers = Vec::new();
         self.stuck.retain_mut(|StuckProcess { process, record }| {
             let index = *record.get_or_insert_with(|| {
@@ -50,12 +56,9 @@ impl Client {
                 });
                 records.len() - 1
             });
-            // Such a request may wait for good, and would then take an element or a lock that nobody receives.
-            let may_wait =
-                |function| matches!(function, OpKind::Dequeue | OpKind::Poll | OpKind::Acquire);
             let mut lines = Vec::new();
             process.write();
-            let is_silent = !process.open.values().all(|open| may_wait(open.operation.function))
+            let is_silent = !process.open.values().all(|open| may_block(&open.operation))
                 // One for each position bounds the number of processes in a long outage.
                 && !numbers.contains(&process.number)
                 && process.read(&mut lines)

@@ -25,16 +25,33 @@ pub(super) struct LoadErrors {
     /// Each operation, with whether it ended in an error.
     operations: Vec<(Route, bool)>,
     /// The number of operations before the first fault, and before the load was resumed.
-    before_fault: Option<usize>,
+    earlier_len: Option<usize>,
     before_resumption: Option<usize>,
     pub last_error: Option<String>,
 }
 
 impl LoadErrors {
+    /// A load that continues this one: its earlier rate is ours.
+    pub fn successor(&self) -> LoadErrors {
+        LoadErrors {
+            operations: self.operations[..self.earlier_len()].to_vec(),
+            earlier_len: Some(self.earlier_len()),
+            ..LoadErrors::default()
+        }
+    }
+
+    pub fn was_resumed(&self) -> bool {
+        self.before_resumption.is_some()
+    }
+
+    fn earlier_len(&self) -> usize {
+        (self.earlier_len.filter(|count| *count > 0)).unwrap_or(self.traffic_len() / EARLY_ONE_IN)
+    }
+
     /// `has_faulted` says whether a fault has been injected.
     pub fn record(&mut self, route: Route, is_error: bool, has_faulted: bool) {
         if has_faulted && self.before_resumption.is_none() {
-            self.before_fault.get_or_insert(self.operations.len());
+            self.earlier_len.get_or_insert(self.operations.len());
         }
         self.operations.push((route, is_error));
     }
@@ -54,11 +71,7 @@ impl LoadErrors {
     }
 
     pub fn earlier(&self, is_due: &impl Fn(Route) -> bool) -> ErrorCount {
-        let end = self
-            .before_fault
-            .filter(|count| *count > 0)
-            .unwrap_or(self.traffic_len() / EARLY_ONE_IN);
-        self.errors(0..end, is_due).collect()
+        self.errors(0..self.earlier_len(), is_due).collect()
     }
 
     /// Whether the traffic ended with a rate beyond the limit.

@@ -4,29 +4,30 @@
 //! processes on all servers, since the plan's clients may be left on followers. A client process is retried only with an operation that
 //! its server answers in the roll call.
 
+mod clients;
 mod error_rate;
 mod retries;
 mod services;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::external::check::is_error_response;
-use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::probe::Target;
-use paxosctl_engine::saved::record::{Fact, LastingErrors, Retries, Service, StuckClient};
+use paxosctl_engine::plan::{Load, Plan};
+use paxosctl_engine::saved::record::{Fact, Service, StuckClient};
 use paxosctl_engine::system::ClientRoute;
 use paxosctl_engine::under_test::{ClosingStep, Observation};
 use paxosctl_engine::workload::{OpKind, Operation};
 
+use super::ExternalBackend;
 use super::client::OP_TIMEOUT;
 use super::node_map::READER;
 use super::roll_call::MIN_FINAL_TIME;
 use super::server::Server;
 use super::worker::Completion;
-use super::{ExternalBackend, OpSource};
 use crate::clock::monotonic;
-use error_rate::{CumulativeSum, FIRST_OPERATIONS, LoadErrors, Route};
+use error_rate::{CumulativeSum, LoadErrors, Route};
 use retries::Round;
 use services::Services;
 
@@ -35,12 +36,15 @@ pub(super) struct Closing {
     /// Whether the plan allows operations beyond the roll call.
     may_retry: bool,
     are_clients_pinned: bool,
+    limits_recoveries: bool,
     has_faulted: bool,
     has_killed_founder: bool,
     services: Services,
     loads: BTreeMap<String, LoadErrors>,
-    /// The resumed loads whose rate is not back yet.
-    resumed: BTreeMap<String, CumulativeSum>,
+    /// The loads so far, without their seeds and lengths.
+    shapes: Vec<(Load, String)>,
+    /// The resumed load, until its rate is back.
+    resumed: Option<(String, CumulativeSum)>,
     /// The step in progress, or the last one.
     step: Option<ClosingStep>,
     round: Option<Round>,
@@ -57,24 +61,35 @@ impl Closing {
         Closing {
             may_retry: plan.probe != Some(false),
             are_clients_pinned: route == Some(ClientRoute::Assigned),
+            limits_recoveries: plan.expect.recovered_within.is_some(),
             ..Closing::default()
         }
     }
 
-    pub fn note_load(&mut self, name: &str) {
-        self.loads.insert(name.to_owned(), LoadErrors::default());
+    pub fn note_load(&mut self, name: &str, load: &Load) {
+        let shape = Load {
+            seed: 0,
+            lasts: Duration::ZERO,
+            ..load.clone()
+        };
+        let first = self.shapes.iter().find(|(other, _)| *other == shape);
+        let errors = first.map(|(_, first)| self.loads[first].successor());
+        self.loads
+            .insert(name.to_owned(), errors.unwrap_or_default());
+        self.shapes.push((shape, name.to_owned()));
     }
 
     pub fn note_fault(&mut self) {
         self.has_faulted = true;
+        self.services.note_fault();
     }
 
     pub fn invoke(&mut self, operation: &Operation) {
         self.services.invoke(operation);
     }
 
-    /// Whether the final reads are over. Later operations stay out of the history.
-    pub fn is_after_history(&self) -> bool {
+    /// Whether the final reads are over.
+    fn is_after_history(&self) -> bool {
         self.step.is_some_and(|step| step != ClosingStep::Consumers)
     }
 
@@ -90,7 +105,18 @@ impl ExternalBackend {
         let (since, mut completions) = (self.time_origin(), Vec::new());
         (self.closing.stuck.iter_mut()).for_each(|stuck| stuck.is_silent = false);
         for worker in self.clients.iter_mut().chain(&mut self.probe.worker) {
-            worker.client.track_stuck(since, &mut self.closing.stuck);
+            let Closing {
+                services,
+                limits_recoveries,
+                stuck,
+                ..
+            } = &mut self.closing;
+            // Such a request may block by design. It would later take an element or a lock that nobody receives.
+            let may_block = |operation: &Operation| match operation.function {
+                OpKind::Dequeue => !(*limits_recoveries && services.has_waiting_element(operation)),
+                function => matches!(function, OpKind::Poll | OpKind::Acquire),
+            };
+            worker.client.track_stuck(since, stuck, may_block);
             if !worker.completions.is_empty() {
                 completions.push((
                     worker.client.name.clone(),
@@ -111,29 +137,9 @@ impl ExternalBackend {
     }
 
     fn note_completion(&mut self, client: &str, done: Completion) {
-        let is_write = !done.operation.only_reads();
-        let route = self.route(done.server.as_deref(), is_write);
+        self.note_error_rate(client, &done);
         let closing = &mut self.closing;
-        closing
-            .round
-            .iter_mut()
-            .for_each(|round| round.complete(&done));
-        if let Some(load) = closing.loads.get_mut(client) {
-            // Few clients mark an abort as such, and its rate depends on the latency.
-            let is_error = done.is_error
-                && (done.operation.function != OpKind::Txn
-                    || is_error_response(OpKind::Cas, done.outcome, done.error.as_deref()));
-            load.record(route, is_error, closing.has_faulted);
-            load.last_error = done
-                .error
-                .clone()
-                .filter(|_| is_error)
-                .or(load.last_error.take());
-            let sum = closing.resumed.get_mut(client);
-            if closing.controls.contains(&route) && sum.is_some_and(|sum| sum.add(is_error)) {
-                closing.resumed.remove(client);
-            }
-        }
+        (closing.round.iter_mut()).for_each(|round| round.complete(&done));
         match client {
             _ if closing.is_after_history() => {}
             READER => closing.services.complete_final_read(done),
@@ -141,13 +147,6 @@ impl ExternalBackend {
             _ if client == self.probe.name && done.operation.function != OpKind::Enqueue => {}
             _ => closing.services.complete(client, done),
         }
-    }
-
-    /// The server counts only for a client that cannot choose another.
-    fn route(&self, server: Option<&str>, is_write: bool) -> Route {
-        let server = server.filter(|_| self.closing.are_clients_pinned);
-        let index = server.and_then(|server| self.servers.iter().position(|it| it.name == server));
-        (index.map(|index| index as u16), is_write)
     }
 
     /// Whether a server need not answer after the run: it was removed, has exited, or needs an operator.
@@ -168,46 +167,6 @@ impl ExternalBackend {
         (0..self.servers.len())
             .all(|index| !self.is_exempt(index) || !is_member(&self.servers[index].name))
             && (!layout.is_structured || layout.has_quorums(is_member))
-    }
-
-    /// Whether a client's server is required to serve. An unknown server may be any.
-    fn is_required(&self, server: Option<&str>) -> bool {
-        let servers = (0..self.servers.len())
-            .filter(|index| server.is_none_or(|it| it == self.servers[*index].name));
-        !servers.into_iter().any(|index| self.is_exempt(index))
-    }
-
-    /// The routes on which a new client process has been served.
-    fn controls(&self) -> Vec<Route> {
-        let mut controls = Vec::new();
-        for attendance in &self.roll_call.servers {
-            let server = attendance.server.as_deref();
-            for (answers, is_write) in [(&attendance.read, false), (&attendance.write, true)] {
-                let route = self.route(server, is_write);
-                // A client that chooses among the servers may have chosen a removed one.
-                if answers.after && self.is_required(route.0.and(server)) {
-                    controls.push(route);
-                }
-            }
-        }
-        controls
-    }
-
-    /// The clients that have a failing process or a risen error rate.
-    fn failing_clients(&self) -> Vec<String> {
-        let closing = &self.closing;
-        let risen = closing
-            .loads
-            .iter()
-            .filter(|(_, load)| load.has_risen(&|_| true));
-        let clients = closing
-            .services
-            .failing_processes()
-            .map(|process| process.client);
-        let clients = clients.chain(risen.map(|(name, _)| name.clone()));
-        clients
-            .filter(|client| closing.may_retry && *client != self.probe.name)
-            .collect()
     }
 
     /// Advances a step, and returns whether it goes on. `is_late` says whether its time limit has passed.
@@ -240,6 +199,7 @@ impl ExternalBackend {
                 }
             }
             ClosingStep::Keys => {
+                (self.clients.iter_mut()).for_each(|worker| worker.is_recorded = false);
                 let mut keys = self.closing.services.failing_keys();
                 keys.retain(|_| may_retry);
                 let failing = self.failing_clients();
@@ -254,11 +214,12 @@ impl ExternalBackend {
                 } else {
                     self.start_askers()
                 };
-                for (service, operation) in keys {
-                    round.add(service, &[operation], &lanes);
+                for (service, operations) in keys {
+                    round.add(service, &operations, &lanes);
                 }
             }
             ClosingStep::Clients if may_retry => self.begin_client_retries(&mut round),
+            ClosingStep::ErrorRates if may_retry && self.closing.failed_clients.is_empty() => {}
             ClosingStep::Takeover if self.closing.may_retry && self.can_take_over() => {
                 let is_write = matches!(self.roll_call_targets()[..], [Target::Write(_), ..]);
                 let operations = self.roll_call_ops(is_write);
@@ -304,36 +265,6 @@ impl ExternalBackend {
             .collect()
     }
 
-    fn begin_client_retries(&mut self, round: &mut Round) {
-        let controls = self.controls();
-        for failing in Vec::from_iter(self.closing.services.failing_processes()) {
-            let mut operations = self.roll_call_ops(failing.is_write);
-            operations.retain(|operation| operation.function == failing.function);
-            if controls.contains(&self.route(failing.server.as_deref(), failing.is_write))
-                && self.has_process(&failing.client, failing.process)
-            {
-                let service = Service::Client {
-                    client: failing.client.clone(),
-                    server: failing.server,
-                    function: failing.function,
-                    is_write: failing.is_write,
-                };
-                round.add(service, &operations, &[(failing.client, failing.process)]);
-            }
-        }
-        let is_due = |route| controls.contains(&route);
-        for worker in &mut self.clients {
-            if let OpSource::Load(load) = &mut worker.source
-                && let Some(errors) = self.closing.loads.get_mut(&worker.client.name)
-                && errors.has_risen(&is_due)
-            {
-                load.resume(monotonic(), FIRST_OPERATIONS);
-                (self.closing.resumed).insert(worker.client.name.clone(), errors.resume(&is_due));
-            }
-        }
-        self.closing.controls = controls;
-    }
-
     /// Sends the retries that are due. Only the dequeues before the final reads enter the history.
     fn send_retries(&mut self) {
         let is_recorded = !self.closing.is_after_history();
@@ -343,14 +274,14 @@ impl ExternalBackend {
         ) else {
             return;
         };
-        round.advance(|sender, operation| {
+        round.advance(|sender, service, operation| {
             let mut workers = self.clients.iter_mut().chain(&mut self.probe.worker);
             let worker = workers.find(|worker| worker.client.name == sender.client)?;
             let session = worker.client.aim_at_process(sender.process)?;
-            let (id, operation) = (
-                self.numbers.next_id(),
-                self.probe.ops.renew(operation.clone()),
-            );
+            let (id, mut operation) = (self.numbers.next_id(), operation.clone());
+            if !matches!(service, Service::Deletion { .. }) {
+                operation = self.probe.ops.renew(operation);
+            }
             let call = worker.call((id, session), &operation, now, &mut self.numbers);
             if is_recorded {
                 self.closing.services.invoke(&operation);
@@ -363,6 +294,14 @@ impl ExternalBackend {
     }
 
     fn is_retrying(&mut self, is_late: bool) -> bool {
+        let closing = &self.closing;
+        if closing.step == Some(ClosingStep::ErrorRates)
+            && closing.round.is_some()
+            && closing.resumed.is_none()
+        {
+            self.resume_next_load();
+            self.closing.round = Some(Round::new());
+        }
         let Some(round) = &mut self.closing.round else {
             return false;
         };
@@ -375,10 +314,13 @@ impl ExternalBackend {
             round.progress_at = monotonic();
         }
         // A client's first retry may have to time out on a dead connection.
-        let is_client_step = self.closing.step == Some(ClosingStep::Clients);
+        let is_client_step = matches!(
+            self.closing.step,
+            Some(ClosingStep::Clients | ClosingStep::ErrorRates)
+        );
         let least = MIN_FINAL_TIME + OP_TIMEOUT * u32::from(is_client_step);
         let is_over = is_late && monotonic() >= round.progress_at + least;
-        if is_over || !(round.is_open() || !self.closing.resumed.is_empty()) {
+        if is_over || !(round.is_open() || self.closing.resumed.is_some()) {
             // A dequeue in flight may take an element, which the final reads would miss.
             return round.is_waiting() && !self.closing.is_after_history();
         }
@@ -400,15 +342,8 @@ impl ExternalBackend {
             self.record_retries(retries);
         }
         match step {
-            ClosingStep::Clients => self.end_client_retries(),
-            ClosingStep::Servers => {
-                let controls = self.controls();
-                for (routes, fact) in std::mem::take(&mut self.closing.failed_clients) {
-                    if routes.iter().all(|route| controls.contains(route)) {
-                        self.report_fact(fact);
-                    }
-                }
-            }
+            ClosingStep::ErrorRates => self.end_client_retries(),
+            ClosingStep::Servers => self.confirm_failed_clients(),
             ClosingStep::StuckClients => {
                 self.stop_askers();
                 for stuck in Vec::from_iter(self.stuck_clients()) {
@@ -417,46 +352,5 @@ impl ExternalBackend {
             }
             _ => {}
         }
-    }
-
-    fn record_retries(&mut self, retries: Retries) {
-        match &retries.service {
-            Service::Client {
-                server, is_write, ..
-            } if !retries.has_recovered => {
-                let route = self.route(server.as_deref(), *is_write);
-                (self.closing.failed_clients).push((vec![route], Fact::Retries(retries)));
-            }
-            _ => self.report_fact(Fact::Retries(retries)),
-        }
-    }
-
-    fn end_client_retries(&mut self) {
-        (self.clients.iter_mut()).for_each(|worker| worker.source = OpSource::default());
-        let closing = &mut self.closing;
-        let is_due = |route| closing.controls.contains(&route);
-        for client in std::mem::take(&mut closing.resumed).into_keys() {
-            let load = &closing.loads[&client];
-            let errors = LastingErrors {
-                earlier: load.earlier(&is_due),
-                latest: load.latest(&is_due),
-                error: load.last_error.clone(),
-                client,
-            };
-            if errors.latest.exceeds(errors.earlier) {
-                (closing.failed_clients)
-                    .push((closing.controls.clone(), Fact::LastingErrors(errors)));
-            }
-        }
-        if !closing.failed_clients.is_empty() {
-            self.repeat_roll_call();
-        }
-    }
-
-    /// The replaced processes. No answer is due from one whose server is not required.
-    fn stuck_clients(&self) -> impl Iterator<Item = StuckClient> {
-        let due = self.closing.stuck.iter();
-        due.filter(|stuck| self.is_required(stuck.server.as_deref()))
-            .cloned()
     }
 }

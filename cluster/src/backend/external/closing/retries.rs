@@ -88,7 +88,7 @@ impl Round {
     }
 
     /// Sends the operations that are due. `send` returns the id of an operation, unless the process takes none now.
-    pub fn advance(&mut self, mut send: impl FnMut(&Sender, &Operation) -> Option<u64>) {
+    pub fn advance(&mut self, mut send: impl FnMut(&Sender, &Service, &Operation) -> Option<u64>) {
         let now = monotonic();
         for sender in &mut self.senders {
             let count = sender.operations.len();
@@ -97,11 +97,12 @@ impl Round {
                 && now >= sender.due
                 && let Some(turn) =
                     turns.find(|turn| is_failing(&self.services[sender.operations[*turn].0]))
-                && let Some(id) = send(sender, &sender.operations[turn].1)
+                && let (index, operation) = &sender.operations[turn]
+                && let Some(retries) = &mut self.services[*index]
+                && let Some(id) = send(sender, &retries.service, operation)
             {
                 (sender.next, sender.open_id) = (turn, Some(id));
-                let retries = self.services[sender.operations[turn].0].iter_mut();
-                retries.for_each(|retries| retries.attempts += 1);
+                retries.attempts += 1;
             }
         }
     }
@@ -116,10 +117,13 @@ impl Round {
         sender.errors = if done.is_error { sender.errors + 1 } else { 0 };
         let slot = &mut self.services[index];
         if let Some(retries) = slot.as_mut().filter(|retries| !retries.has_recovered) {
-            retries.error = done.error.clone();
+            retries.error = done.error.clone().or(retries.error.take());
             retries.has_recovered = match retries.service {
                 Service::Lock { .. } | Service::Takeover => done.outcome == Outcome::Ok,
                 Service::Delivery { .. } => done.has_value,
+                Service::Deletion { function } => {
+                    done.operation.function == function && !done.is_error
+                }
                 Service::Key { .. } | Service::Client { .. } => !done.is_error,
             };
             match retries.service {

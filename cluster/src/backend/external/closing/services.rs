@@ -13,9 +13,14 @@ const MAX_KEYS: usize = 32;
 
 #[derive(Debug, Default)]
 pub(super) struct Services {
-    /// By the key as JSON, and whether the operations write. A key enters with its first success.
+    /// By the key as JSON, and whether the operations write.
     keys: BTreeMap<(String, bool), Option<Failure>>,
     failures: u64,
+    /// Whether a key that had not been used before has failed without a fault. Then only a key's own success shows that it works.
+    has_bad_key: bool,
+    has_faulted: bool,
+    /// Whether a deletion has succeeded, and the latest if it ended in an error.
+    deletion: (bool, Option<Operation>),
     /// By the key as JSON.
     locks: BTreeMap<String, Lock>,
     queues: BTreeMap<String, Queue>,
@@ -91,6 +96,10 @@ fn single_key_ops(operation: Operation) -> Vec<Operation> {
 }
 
 impl Services {
+    pub fn note_fault(&mut self) {
+        self.has_faulted = true;
+    }
+
     pub fn invoke(&mut self, operation: &Operation) {
         let key = || key_of(operation).to_string();
         match operation.function {
@@ -106,6 +115,12 @@ impl Services {
         match function {
             OpKind::Acquire | OpKind::Release => self.note_lock(client, &done),
             OpKind::Enqueue | OpKind::Dequeue => self.note_queue(client, &done),
+            OpKind::Delete | OpKind::Remove => {
+                self.deletion = (
+                    self.deletion.0 || is_ok,
+                    done.is_error.then(|| done.operation.clone()),
+                );
+            }
             _ => {}
         }
         // These can succeed without storing anything, or depend on their session.
@@ -122,16 +137,25 @@ impl Services {
                     *slot = Some(operation);
                 }
                 self.keys.insert(entry, None);
-            } else if let Some(failure) = self.keys.get_mut(&entry)
-                && done.is_error
-                && function != OpKind::Acquire
-                // A store that takes no writes can still report a mismatch.
-                && (function != OpKind::Cas || failure.is_none())
-            {
-                self.failures += 1;
-                let order = self.failures;
-                *failure = Some(Failure { order, operation });
+            } else if done.is_error && function != OpKind::Acquire {
+                self.note_failure(entry, operation);
             }
+        }
+    }
+
+    fn note_failure(&mut self, entry: (String, bool), operation: Operation) {
+        let latest = self.keys.get(&entry);
+        self.has_bad_key |= latest.is_none() && !self.has_faulted;
+        let is_due = match latest {
+            // Its shard has worked, as far as the keys before the first fault show.
+            None => !self.has_bad_key && self.served(entry.1).is_some(),
+            // A store that takes no writes can still report a mismatch.
+            Some(failure) => operation.function != OpKind::Cas || failure.is_none(),
+        };
+        if is_due {
+            self.failures += 1;
+            let order = self.failures;
+            self.keys.insert(entry, Some(Failure { order, operation }));
         }
     }
 
@@ -198,13 +222,13 @@ impl Services {
         self.served[usize::from(is_write)].as_ref()
     }
 
-    /// The failing keys and the free locks that were refused, each with the operation to retry.
-    pub fn failing_keys(&self) -> Vec<(Service, Operation)> {
+    /// The failing keys and the free locks that were refused, each with the operations to retry.
+    pub fn failing_keys(&self) -> Vec<(Service, Vec<Operation>)> {
         let mut failures = Vec::from_iter(self.keys.values().flatten());
         failures.sort_by_key(|failure| std::cmp::Reverse(failure.order));
         let keys = failures.into_iter().map(|Failure { operation, .. }| {
             let (key, is_write) = (key_of(operation), !operation.only_reads());
-            (Service::Key { key, is_write }, operation.clone())
+            (Service::Key { key, is_write }, vec![operation.clone()])
         });
         let is_free =
             |lock: &&Lock| lock.has_worked && lock.holder.is_none() && lock.open_acquires == 0;
@@ -212,9 +236,33 @@ impl Services {
         let locks = refused.filter_map(|lock| {
             let acquire = lock.refused.clone()?;
             let key = key_of(&acquire);
-            Some((Service::Lock { key }, acquire))
+            Some((Service::Lock { key }, vec![acquire]))
         });
-        keys.chain(locks).take(MAX_KEYS).collect()
+        let all = self.failing_deletion().into_iter().chain(keys).chain(locks);
+        all.take(MAX_KEYS).collect()
+    }
+
+    /// A failed deletion is retried after a write of what it deletes, since a client may word an absent key like an error.
+    fn failing_deletion(&self) -> Option<(Service, Vec<Operation>)> {
+        let (true, Some(deletion)) = self.deletion.clone() else {
+            return None;
+        };
+        let served = self
+            .served(true)
+            .filter(|write| write.function != OpKind::Cas)?;
+        let write = Operation {
+            function: served.function,
+            key: deletion.key.clone(),
+            value: deletion.value.clone().or(served.value.clone()),
+        };
+        let function = deletion.function;
+        Some((Service::Deletion { function }, vec![write, deletion]))
+    }
+
+    /// Whether an element provably waits in the queue of this dequeue.
+    pub fn has_waiting_element(&self, dequeue: &Operation) -> bool {
+        let queue = self.queues.get(&key_of(dequeue).to_string());
+        queue.is_some_and(|queue| queue.waiting > 0)
     }
 
     /// The queues that deliver nothing although an element waits, each with a dequeue and its consumers.
@@ -245,10 +293,14 @@ impl Services {
 mod tests {
     use super::*;
 
-    /// Each step is `SESSION FUNCTION KEY RESULT`. The result is `ok`, a `value`, `refused`, an `error` or `unknown`.
+    /// Each step is `fault`, or `SESSION FUNCTION KEY RESULT`. The result is `ok`, a `value`, `refused`, an `error` or `unknown`.
     fn after(script: &str) -> Services {
         let mut services = Services::default();
         for step in script.split(", ") {
+            if step == "fault" {
+                services.note_fault();
+                continue;
+            }
             let [session, function, key, result] = step.split(' ').collect::<Vec<_>>()[..] else {
                 panic!("{step}");
             };
@@ -288,6 +340,13 @@ mod tests {
             ("0 write k ok, 0 write k error, 0 cas k refused", true),
             ("0 write k ok, 0 write k error, 1 write k ok", false),
             ("0 write j ok, 0 write k error", false),
+            ("0 write j ok, fault, 0 write k error", true),
+            (
+                "0 write j ok, 0 write i error, fault, 0 write k error",
+                false,
+            ),
+            ("0 write k ok, 0 delete k ok, 0 delete k error", true),
+            ("0 write k ok, 0 delete k error", false),
             ("0 write k ok, 0 cas k refused", false),
             (&format!("{cycle}, 1 acquire k refused"), true),
             (&format!("1 acquire k refused, {cycle}"), false),
