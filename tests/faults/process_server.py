@@ -99,6 +99,11 @@ in_child(segfault)
 for name in sys.argv[1:]:
     if name == "abort_at_stop":
         signal.signal(signal.SIGTERM, lambda *_: os.abort())
+    elif name == "raise_at_stop":
+        signal.signal(signal.SIGTERM, lambda *_: {}["state"])
+    elif name == "abort_without_s1":
+        is_first = socket.gethostname() == "s1"
+        signal.signal(signal.SIGTERM, lambda *_: os._exit(0) if is_first else os.abort())
     elif name == "interrupt_at_stop":
         signal.signal(signal.SIGTERM, signal.default_int_handler)
     else:

@@ -67,6 +67,16 @@ fn crashes_of_children_and_at_the_final_stop_violate_nodes_alive() {
 }
 
 #[apply(slow!)]
+fn a_wrapper_hides_no_exception_at_a_stop_and_a_lost_peer_excuses_an_abort() {
+    in_virtual_time(|| {
+        let wrapped = run("\"sh -c 'SERVER raise_at_stop; echo done'\"", 0.5, "");
+        assert_crashes(&wrapped, "KeyError");
+        let result = run("'SERVER abort_without_s1'", 0.5, "cluster: {servers: 2}");
+        assert!(nodes_alive(&result).contains("holds"), "{result}");
+    });
+}
+
+#[apply(slow!)]
 fn a_survived_disk_error_excuses_only_a_crash_that_reports_damage() {
     let faults = "faults: [{at: 200ms, for: 500ms, fail_write: s1}]";
     in_virtual_time(|| {

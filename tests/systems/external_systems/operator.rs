@@ -50,8 +50,8 @@ system:
   workloads: [set]
   do: {restore: "touch restored"}
 cluster: {servers: 1}
-traffic: [{at: 0s, for: 1s, load: {clients: 1, rate: 20/s}}]
-faults: [{at: 300ms, wipe: s1}, {at: 400ms, do: {restore: s1}}, {at: 500ms, restart: s1}]
+traffic: [{at: 0s, for: 3s, load: {clients: 1, rate: 20/s}}]
+faults: [{at: 300ms, wipe: s1}, {at: 1500ms, do: {restore: s1}}, {at: 2s, restart: s1}]
 "#,
     );
     let run = workdir.run(&["run", "plan.yaml", "--out", "run", "--no-shrink"]);

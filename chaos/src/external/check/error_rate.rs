@@ -12,8 +12,8 @@ use paxosctl_judge::workloads::{OpKind, Operation};
 use paxosctl_text::{count, percent, sanitize};
 
 use super::context::Context;
-use crate::workload::Outcome;
 use crate::workload::interner::ValueId;
+use crate::workload::{Model, Outcome};
 
 /// The highest share of errors, in percent, with which a run can pass.
 const MAX_PERCENT: u64 = 90;
@@ -22,6 +22,8 @@ const MIN_ATTEMPTS: u64 = 20;
 /// The same in a sharded system, unless so many later writes succeeded that every shard must be serving.
 const MIN_SHARD_ATTEMPTS: u64 = 3;
 const MIN_RECOVERED: usize = 100;
+/// The number of deletions that must find nothing, if none succeeds.
+const MIN_DELETIONS: usize = 5;
 /// The longest error text that is quoted or searched, in characters.
 pub(super) const MAX_CHARS: usize = 200;
 
@@ -86,7 +88,40 @@ const TIMEOUTS: [&str; 3] = ["timeout", "timed out", "deadline exceeded"];
 /// Describes the excess of errors, with the most common one; `None` if the run may pass. `faults_us`: the start and the
 /// end of each fault.
 pub(super) fn excess(context: &Context, faults_us: Vec<(u64, u64)>) -> Option<String> {
-    of_all_operations(context, faults_us.clone()).or_else(|| of_one_key(context, faults_us))
+    of_all_operations(context, faults_us.clone())
+        .or_else(|| of_one_key(context, faults_us))
+        .or_else(|| of_deletions(context))
+}
+
+/// Describes deletions that never found anything. A load deletes only what it has seen, so their requests may be wrong.
+fn of_deletions(context: &Context) -> Option<String> {
+    let history = &context.history.asked;
+    let is_deletion = |it: &&Operation| {
+        it.function == OpKind::Write && (it.value.is_null() || context.plan.workload == Model::Set)
+    };
+    let mut deletions = context.own_ops().filter(is_deletion);
+    let is_of_load = |it: &&Operation| {
+        !context
+            .plan
+            .cluster
+            .clients
+            .iter()
+            .any(|client| client == history.client(it))
+    };
+    let missed = Vec::from_iter(
+        context
+            .own_ops()
+            .filter(|it| found_nothing(context, it))
+            .filter(is_of_load),
+    );
+    (missed.len() >= MIN_DELETIONS && !deletions.any(Operation::is_ok)).then(|| {
+        let error = history.values.display_plain(missed[0].error, MAX_CHARS);
+        format!(
+            "none of {} found anything to delete: {}",
+            count(missed.len() as u64, "deletion"),
+            sanitize(&error)
+        )
+    })
 }
 
 /// Describes a set, log or queue that never acknowledged a write while others did. Its shard was not tested.

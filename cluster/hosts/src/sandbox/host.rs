@@ -84,6 +84,7 @@ pub struct Host {
     /// Whether `ends` is at its end of file: the first process is gone.
     has_ended: bool,
     orphan_crash: Option<i32>,
+    orphan_failure: Option<i32>,
     child_crashes: Option<CrashSource>,
     /// The host's TUN device, once it is disconnected. Closing it would remove the interface, which programs notice.
     unplugged: Option<File>,
@@ -230,6 +231,7 @@ impl Host {
             exits: exits.into(),
             has_ended: false,
             orphan_crash: None,
+            orphan_failure: None,
             child_crashes: crashes.filter(CrashSource::is_connected),
             unplugged: None,
             programs: BTreeMap::new(),
@@ -314,7 +316,11 @@ impl Host {
                 Ok(ProgramExit::BYTES) => {
                     let end = ProgramExit::from_bytes(bytes);
                     let pid = self.programs.remove(&end.pid);
-                    self.orphan_crash = self.orphan_crash.or((end.pid == 0).then_some(-end.status));
+                    match (end.pid, end.status) {
+                        (0, code @ 1..) => self.orphan_failure = Some(code),
+                        (0, signal) => self.orphan_crash = self.orphan_crash.or(Some(-signal)),
+                        _ => {}
+                    }
                     ended.extend(pid.map(|pid| (pid, end.to_string())));
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return ended,
@@ -400,6 +406,11 @@ impl Host {
     /// The signal by which a daemon or another orphan crashed, if [`Host::ended`] has seen one since the last call.
     pub fn take_orphan_crash(&mut self) -> Option<i32> {
         self.orphan_crash.take()
+    }
+
+    /// The exit code of the last orphan that has failed since the last call, as far as [`Host::ended`] has seen.
+    pub fn take_orphan_failure(&mut self) -> Option<i32> {
+        self.orphan_failure.take()
     }
 
     /// Whether the crashes of the programs' descendants are observed. That needs a [`HostSpec`] that asks for it, Linux 6.15 and seccomp.

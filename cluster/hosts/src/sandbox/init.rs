@@ -193,7 +193,7 @@ impl Init<'_> {
             if self.programs.remove(&pid) {
                 let pid = pid.as_raw();
                 self.unreported.push_back(ProgramExit { pid, status: how });
-            } else if CRASH_SIGNALS.contains(&-how) {
+            } else if how > 0 || CRASH_SIGNALS.contains(&-how) {
                 self.unreported.push_back(ProgramExit {
                     pid: 0,
                     status: how,

@@ -24,6 +24,8 @@ use crate::sandbox::channel::Channel;
 
 /// The first calls of a new process or program in glibc and musl.
 pub const BIRTH_CALLS: [c_long; 2] = [libc::SYS_set_robust_list, libc::SYS_set_tid_address];
+/// Go's runtime begins with `sched_getaffinity`, for a set of this many bytes. Other programs make that call at any time.
+pub const GO_CPU_SET_BYTES: i32 = 8192;
 /// The calls that signal a process. The signal is their second argument.
 pub const KILL_CALLS: [c_long; 3] = [
     libc::SYS_kill,
@@ -96,10 +98,10 @@ impl Children {
         Some(())
     }
 
-    /// Handles one of [`BIRTH_CALLS`] or [`KILL_CALLS`].
+    /// Handles one of [`KILL_CALLS`], or the first call of a process.
     pub fn observe(&mut self, proc: &Proc, sender: Thread, call: &Syscall) {
         let target = match call.number {
-            number if BIRTH_CALLS.contains(&number) => {
+            number if !KILL_CALLS.contains(&number) => {
                 return self.register(proc, sender).unwrap_or(());
             }
             libc::SYS_pidfd_send_signal => ANY_PROCESS,

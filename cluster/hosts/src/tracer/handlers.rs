@@ -227,7 +227,11 @@ impl Tracer {
     fn decide(&mut self, notification: Notification) -> Answer {
         let Notification { thread, call, .. } = notification;
         match call.number {
-            number if BIRTH_CALLS.contains(&number) || KILL_CALLS.contains(&number) => {
+            number
+                if BIRTH_CALLS.contains(&number)
+                    || KILL_CALLS.contains(&number)
+                    || number == libc::SYS_sched_getaffinity =>
+            {
                 self.children
                     .iter_mut()
                     .for_each(|children| children.observe(&self.proc, thread, &call));

@@ -7,7 +7,7 @@ use nix::libc::{self, c_long, c_ulong, sock_filter, sock_fprog};
 use paxosctl_sim::lineage::CRASH_SIGNALS;
 
 use super::arch::ABI;
-use super::children::{BIRTH_CALLS, KILL_CALLS};
+use super::children::{BIRTH_CALLS, GO_CPU_SET_BYTES, KILL_CALLS};
 
 /// A system call with its arguments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,6 +105,10 @@ pub fn install(clock: bool, syncs: bool, children: bool) -> nix::Result<(OwnedFd
     }
     if children {
         reported.extend(BIRTH_CALLS.map(|call| (call, Vec::new())));
+        reported.push((
+            libc::SYS_sched_getaffinity,
+            vec![one_of(1, [GO_CPU_SET_BYTES])],
+        ));
         reported.extend(KILL_CALLS.map(|call| (call, vec![one_of(1, CRASH_SIGNALS)])));
     }
     let mut filter = filter(reported, NOTIFY);

@@ -14,11 +14,17 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The words, in lower case, with which programs report an I/O error or damaged data.
 #[rustfmt::skip]
-const DAMAGE_WORDS: [&str; 25] = [
-    "corrupt", "damage", "checksum", "crc", "torn", "truncat", "short read", "short write", "partial", "incomplete",
-    "malformed", "decode", "unmarshal", "unexpected eof", "unexpected end", "could not read", "invalid page", "record",
-    "i/o error", "input/output error", "ioexception", "no space", "enospc", "fsync", "failed sync",
+const DAMAGE_WORDS: [&str; 15] = [
+    "corrupt", "damage", "torn", "short read", "short write", "malformed", "unexpected eof", "unexpected end", "could not read",
+    "bad magic", "i/o error", "input/output error", "ioexception", "no space", "enospc",
 ];
+/// The words that a healthy server logs too. They report damage only in a line with one of [`FAILURE_WORDS`].
+#[rustfmt::skip]
+const STORAGE_WORDS: [&str; 10] = [
+    "checksum", "crc", "truncat", "partial", "incomplete", "decode", "unmarshal", "page", "record", "sync",
+];
+#[rustfmt::skip]
+const FAILURE_WORDS: [&str; 9] = ["error", "fail", "fatal", "panic", "exception", "invalid", "mismatch", "bad ", "abort"];
 
 /// The evidence that a server's disk has worked since its last error.
 #[derive(Debug, Default)]
@@ -67,9 +73,36 @@ impl DiskRecovery {
     pub fn may_explain(&self, output: &[String]) -> bool {
         let reports_damage = |line: &String| {
             let line = line.to_lowercase();
+            let has = |words: &[&str]| words.iter().any(|word| line.contains(word));
             // An indented line is a stack frame.
-            !line.starts_with([' ', '\t']) && DAMAGE_WORDS.iter().any(|word| line.contains(word))
+            !line.starts_with([' ', '\t'])
+                && (has(&DAMAGE_WORDS) || (has(&STORAGE_WORDS) && has(&FAILURE_WORDS)))
         };
         self.writes < Some(RECOVERY_WRITES) || output.iter().any(reports_damage)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_the_recovery_only_a_report_of_damage_explains_an_exit() {
+        let recovered = DiskRecovery {
+            writes: Some(RECOVERY_WRITES),
+            ..DiskRecovery::default()
+        };
+        for (line, is_explained) in [
+            ("stored record k1", false),
+            ("INFO stats: fsyncs=12, log truncated", false),
+            ("fatal: truncated record at 4096", true),
+            ("wal is corrupt", true),
+        ] {
+            assert_eq!(
+                recovered.may_explain(&[line.to_owned()]),
+                is_explained,
+                "{line}"
+            );
+        }
     }
 }

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use paxosctl_engine::name::server_of;
 use paxosctl_engine::saved::record::{Circumstances, ProcessCrash};
-use paxosctl_engine::under_test::{Crash, Observation};
+use paxosctl_engine::under_test::{Crash, ExitStatus, Observation};
 
 use super::ExternalBackend;
-use super::server::UnexpectedExit;
+use super::server::{Server, UnexpectedExit};
 use crate::clock::monotonic;
 use crate::redact::mask;
 
@@ -90,6 +91,9 @@ impl ExternalBackend {
     /// Stops all servers together, and waits briefly for their exits. Only their crashes enter the run's circumstances.
     pub(super) fn stop_servers(&mut self, circumstances: &mut Circumstances) {
         let (end_us, deadline) = (self.now_us(), monotonic() + FINAL_STOP_TIMEOUT);
+        let earlier = self.circumstances.shutdown_crashes.len();
+        let running = self.servers.iter().filter(|server| server.is_up(None));
+        let running = Vec::from_iter(running.map(|server| server.name.clone()));
         // A server may wait for its clients to leave.
         self.clients.clear();
         self.servers.iter_mut().for_each(|server| server.stop(None));
@@ -104,7 +108,26 @@ impl ExternalBackend {
             std::thread::sleep(FINAL_STOP_TICK);
             self.collect_exits();
         }
+        let mut crashes = self.circumstances.shutdown_crashes.split_off(earlier);
+        // No plan has asked a server to survive the loss of a peer, and some abort by design then.
+        let has_left_in_order = |server: &mut Server| {
+            !crashes
+                .iter()
+                .any(|crash| server_of(&crash.node) == server.name)
+                && server.exit_status(None).is_some()
+        };
+        if self
+            .servers
+            .iter_mut()
+            .filter(|server| running.contains(&server.name))
+            .any(has_left_in_order)
+        {
+            crashes.retain(|crash| {
+                ExitStatus::parse(&crash.status).crash(&crash.last_lines) == Some(Crash::Fault)
+            });
+        }
         circumstances.shutdown_crashes = std::mem::take(&mut self.circumstances.shutdown_crashes);
+        circumstances.shutdown_crashes.append(&mut crashes);
         circumstances.child_crashes = std::mem::take(&mut self.circumstances.child_crashes);
         for crash in circumstances
             .shutdown_crashes

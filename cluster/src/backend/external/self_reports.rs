@@ -1,4 +1,4 @@
-//! Finds the failures that a system reports by itself during a recovery: false assertions and forbidden events.
+//! Finds the failures that a system reports by itself during a recovery: false assertions, forbidden events and crashed children.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,6 +21,7 @@ impl ExternalBackend {
     /// Begins an observation. Earlier assertions and output are no part of it.
     pub(crate) fn begin_self_reports(&mut self) -> LogMarks {
         self.assertions.take_results();
+        self.circumstances.child_crashes.clear();
         self.servers.iter().for_each(|server| server.drain_output());
         let logs = self
             .servers
@@ -41,6 +42,14 @@ impl ExternalBackend {
             (results.iter()).find(|record| record.status() == AssertionStatus::Violated)
         {
             return Some(("assertions", record.describe_violation()));
+        }
+        if let Some(crash) = self.circumstances.child_crashes.first() {
+            let (node, child) = (&crash.node, crash.child.as_deref().unwrap_or_default());
+            let text = format!(
+                "{node} had a child process `{child}` that crashed: {}",
+                crash.status
+            );
+            return Some(("nodes-alive", sanitize(&text)));
         }
         plan.forbidden_events()
             .into_iter()

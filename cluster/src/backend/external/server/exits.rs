@@ -82,6 +82,15 @@ impl Server {
         {
             self.note_shutdown(index, status);
         }
+        let died_of_stop = |running: &ServerProcess| {
+            running.ending != ExpectedExit::Unasked
+                && matches!(running.ended, Some(ExitStatus::Signal(signal)) if signal != 9)
+        };
+        if let Some(code) = self.sandbox.host.take_orphan_failure()
+            && let Some(index) = self.programs.iter().position(died_of_stop)
+        {
+            self.note_shutdown(index, ExitStatus::Code(code));
+        }
         let exits = unexpected.iter().map(|exit| {
             (
                 exit.log.clone(),
