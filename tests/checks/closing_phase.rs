@@ -38,6 +38,18 @@ impl Store {
             ("key", "write") if key == "k1" => return fail("read-only"),
             ("deletes", "delete") => return fail("internal error"),
             ("full", "enqueue") if self.queue.len() >= 10 => return fail("queue full"),
+            ("transfers", "transfer") if !self.requests.is_multiple_of(4) => {
+                return fail("out of sync");
+            }
+            (_, "transfer") => {
+                let transfer = &request["value"];
+                let amount = transfer["amount"].as_i64().expect("an amount");
+                for (account, change) in [(&transfer["from"], -amount), (&transfer["to"], amount)] {
+                    let balance = &mut stored[account.to_string()];
+                    *balance = (balance.as_i64().unwrap_or(0) + change).into();
+                }
+                Value::Null
+            }
             ("errors" | "transactions", _) if self.requests.is_multiple_of(2) => {
                 return fail("overloaded");
             }
@@ -158,6 +170,7 @@ fn simulate(flaw: &str, seconds: u64, servers: u8, rest: &str) -> Value {
         "consumers" => ("queue", "durable", "mix: {enqueue: 1, dequeue: 1}"),
         "full" => ("queue", "durable", "mix: {enqueue: 4, dequeue: 1}"),
         "transactions" => ("rw-register", "serializable", "keys: 3"),
+        "transfers" => ("bank", "linearizable", "mix: {read: 1, transfer: 3}"),
         "deletes" => (
             "register",
             "linearizable",
@@ -216,6 +229,18 @@ fn each_service_must_come_back_within_the_time_of_a_start() {
         assert_violates(&simulate(flaw, LASTING, servers, ""), "settled", text);
         assert_passes(&simulate(flaw, BRIEF, servers, ""));
     }
+}
+
+/// A bank's roll call has no write of its own.
+#[apply(slow!)]
+fn the_error_rate_of_transfers_counts_after_a_fault() {
+    let fault = "faults: [{at: 1500ms, for: 200ms, pause: s1}]";
+    assert_violates(
+        &simulate("transfers", LASTING, 1, fault),
+        "settled",
+        "out of sync",
+    );
+    assert_passes(&simulate("transfers", BRIEF, 1, fault));
 }
 
 #[apply(slow!)]

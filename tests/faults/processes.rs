@@ -55,7 +55,10 @@ fn only_real_crashes_of_children_and_at_the_final_stop_count() {
     let twin = run("'SERVER harmless_children interrupt_at_stop'", 0.5, "");
     assert_passes(&twin);
     // Linux before 6.15 does not keep the exit status of another process's child.
-    if !nodes_alive(&twin).contains("child processes were not observed") {
+    if !twin["notes"]
+        .to_string()
+        .contains("child processes were not observed")
+    {
         assert_crashes(&result, "` that crashed: signal 11");
     }
 }

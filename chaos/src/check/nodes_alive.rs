@@ -119,10 +119,7 @@ pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
         }
     }
     findings.count_as(None, "process", "exited unexpectedly");
-    let mut summary = count(processes as u64, "process").replace("processs", "processes");
-    if base.circumstances.has_unobserved_children {
-        summary += "; child processes were not observed, which needs Linux 6.15 and seccomp";
-    }
+    let summary = count(processes as u64, "process").replace("processs", "processes");
     findings.finish(processes as u64, summary)
 }
 

@@ -78,6 +78,12 @@ pub fn judge_context(context: &Context) -> RunResult {
         Limit::all(context.plan).map(|limit| (limit, outage_scopes::evidence(context, limit, &[])));
     let limits = Vec::from_iter(limits);
     let mut notes = allowed_exits::notes(context);
+    if context.circumstances.has_unobserved_children {
+        notes.push(
+            "the crashes of child processes were not observed, which needs Linux 6.15 and seccomp"
+                .to_owned(),
+        );
+    }
     // Liveness is not checked in an interrupted run.
     if context.history.ending == HistoryEnding::Complete {
         checks.push(convergence::check(context));

@@ -235,6 +235,7 @@ impl Client {
             concurrency: 0,
             open: BTreeMap::new(),
             server,
+            has_received: false,
             malformed: 0,
             last_malformed: None,
             closed: None,

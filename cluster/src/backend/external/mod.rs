@@ -313,7 +313,7 @@ impl ExternalBackend {
                 }
                 if let Observation::Call(call) = observation {
                     self.reads.record_op(&call.operation);
-                    self.closing.invoke(&call.operation);
+                    self.closing.invoke(call);
                 }
             }
             if worker.source.is_just_done(monotonic()) {

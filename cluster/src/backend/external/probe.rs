@@ -24,8 +24,8 @@ pub(super) struct Probe {
     pub may_write: bool,
     /// Whether no server accepted the write of the first roll call.
     pub is_write_refused: bool,
-    /// Without a first roll call: a read and a write that succeeded for the plan's clients, which the last roll call repeats.
-    pub served_ops: Option<[Option<Operation>; 2]>,
+    /// Where the first roll call gave no evidence: a read and a write that succeeded for the plan's clients, which the last repeats.
+    pub served_ops: [Option<Operation>; 2],
     pub last_call: LastCall,
     /// The client of the stream or of a roll call, while one runs. No fault selects it.
     pub worker: Option<Worker>,
@@ -76,7 +76,7 @@ impl Probe {
             ops: ProbeOps::new(plan),
             may_write: probe::obstacle(plan).is_none(),
             is_write_refused: false,
-            served_ops: None,
+            served_ops: [None, None],
             last_call: LastCall::Skipped,
             worker: None,
             asker: None,
@@ -86,13 +86,15 @@ impl Probe {
         }
     }
 
+    /// The operation of the plan that a roll call repeats for this target, if any.
+    pub fn served_op(&self, target: Target) -> Option<&Operation> {
+        self.served_ops[usize::from(matches!(target, Target::Write(_)))].as_ref()
+    }
+
     /// The next operation of a roll call, if the workload has one for this target.
     pub fn roll_call_op(&mut self, target: Target) -> Option<Operation> {
-        match &self.served_ops {
-            Some(served) => Some(
-                self.ops
-                    .renew(served[usize::from(matches!(target, Target::Write(_)))].clone()?),
-            ),
+        match self.served_op(target).cloned() {
+            Some(served) => Some(self.ops.renew(served)),
             None => self.ops.generate(target, true),
         }
     }

@@ -125,20 +125,23 @@ impl ExternalBackend {
             .groups
             .iter()
             .any(|group| group.shard.is_some());
-        let keys = 0..if has_shards && self.probe.served_ops.is_none() {
+        let keys = 0..if has_shards && !self.roll_call.is_only_final {
             self.probe.ops.key_count()
         } else {
             1
         };
         let mut targets = Vec::new();
         if self.probe.may_write
-            || self.probe.served_ops.is_some()
+            || self.probe.served_op(Target::Write(0)).is_some()
             || self.roll_call.servers.iter().any(|it| it.write.before)
         {
             targets.extend(keys.clone().map(Target::Write));
         }
         targets.extend(keys.map(Target::Read));
-        targets.retain(|target| self.probe.roll_call_op(*target).is_some());
+        targets.retain(|target| match self.roll_call.is_only_final {
+            true => self.probe.served_op(*target).is_some(),
+            false => self.probe.roll_call_op(*target).is_some(),
+        });
         targets
     }
 
@@ -229,7 +232,7 @@ impl ExternalBackend {
                 continue;
             };
             // One of the plan's own operations may be refused, as a lock is that is taken.
-            let is_refusal = self.probe.served_ops.is_some()
+            let is_refusal = self.probe.served_op(asker.targets[lane.target]).is_some()
                 && !is_error(
                     call.operation.function,
                     response.outcome,
@@ -464,7 +467,9 @@ impl ExternalBackend {
                 attendance.read.before &= served[0].is_some();
                 attendance.write.before &= served[1].is_some();
             }
-            self.probe.served_ops = Some(served);
+            self.probe.served_ops = served;
+        } else if has_failing_clients && !self.roll_call.servers.iter().any(|it| it.write.before) {
+            self.probe.served_ops = [None, self.closing.served(true).cloned()];
         }
         let is_due = !self.roll_call.is_only_final
             || (has_failing_clients && !self.roll_call_targets().is_empty());
@@ -510,7 +515,7 @@ impl ExternalBackend {
             && began.is_none_or(|it| monotonic() < it + MIN_FINAL_TIME);
         // Otherwise the count says nothing about the servers of the failing clients.
         let is_count_known =
-            !self.roll_call.is_only_final && self.probe.last_call == LastCall::Counted;
+            self.probe.served_ops == [None, None] && self.probe.last_call == LastCall::Counted;
         let awaits_others = !is_count_known
             && began.is_none_or(|it| monotonic() < it + OTHER_ANSWERS_TIMEOUT)
             && !self.have_all_answered();

@@ -43,6 +43,7 @@ impl ExternalBackend {
         {
             return Some(("assertions", record.describe_violation()));
         }
+        self.collect_exits();
         if let Some(crash) = self.circumstances.child_crashes.first() {
             let (node, child) = (&crash.node, crash.child.as_deref().unwrap_or_default());
             let text = format!(

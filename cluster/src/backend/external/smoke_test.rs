@@ -261,7 +261,9 @@ impl SmokeCluster {
     pub fn start_recovering(&mut self) -> Result<(), StartError> {
         let mut silent = |_: Duration, _: &[NotReadyInfo]| {};
         let mut progress = ProgressReporter::new(Duration::MAX, &mut silent);
+        (self.system.servers.iter_mut()).for_each(|server| server.ready_at = None);
         self.system.start_servers(Policies::Ignore, &mut progress)?;
+        (self.system.servers.iter_mut()).for_each(|server| server.ready_at = Some(monotonic()));
         self.system.ready.get_or_insert_with(monotonic);
         Ok(())
     }

@@ -23,6 +23,16 @@ use crate::redact;
 /// First ID of generated operations, which the plan does not list.
 const FIRST_ID: u64 = 1 << 32;
 
+/// Lower-case fragments of the errors by which a bank that limits overdrafts refuses a transfer.
+const OVERDRAFT_WORDS: [&str; 6] = [
+    "insufficient",
+    "funds",
+    "balance",
+    "negative",
+    "overdra",
+    "constraint",
+];
+
 /// The run's next operation ID and process number.
 #[derive(Debug)]
 pub struct IdCounters {
@@ -91,9 +101,10 @@ fn normalize(mut returned: CompletedOp, model: Model) -> CompletedOp {
     returned
 }
 
-/// Whether an operation neither succeeded nor was refused. Accounts may be overdrawn, so only an abort refuses a transfer.
+/// Whether an operation neither succeeded nor was refused. A transfer is refused only by an abort, or for lack of money.
 pub(super) fn is_error(function: OpKind, outcome: Outcome, error: Option<&str>) -> bool {
-    let function = if function == OpKind::Transfer {
+    let mentions = |word: &&str| error.is_some_and(|error| error.to_lowercase().contains(word));
+    let function = if function == OpKind::Transfer && !OVERDRAFT_WORDS.iter().any(mentions) {
         OpKind::Txn
     } else {
         function

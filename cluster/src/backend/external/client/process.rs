@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::time::Duration;
 
-use paxosctl_engine::workload::{Operation, Outcome};
+use paxosctl_engine::workload::{OpKind, Operation, Outcome};
 use paxosctl_sim::guest;
 
 use super::OP_TIMEOUT;
@@ -47,6 +47,8 @@ pub struct ClientProcess {
     pub server: Option<String>,
     /// The server to which it sends every operation, unless it can fail over.
     pub assigned: Option<String>,
+    /// Whether it has dequeued an element. Any other consumer may be a standby.
+    pub has_received: bool,
     /// Number of malformed lines, and the last one with its parse error.
     pub malformed: u32,
     pub last_malformed: Option<String>,
@@ -147,6 +149,8 @@ impl ClientProcess {
             jsonl::Outcome::Fail { error } => (Outcome::Fail, None, Some(error)),
             jsonl::Outcome::Info { error } => (Outcome::Unknown, None, Some(error)),
         };
+        self.has_received |= open.operation.function == OpKind::Dequeue
+            && value.as_ref().is_some_and(|value| !value.is_null());
         let mut began_with = None;
         match (&mut self.session, outcome) {
             (Some(session), Outcome::Ok) => {

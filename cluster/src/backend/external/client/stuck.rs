@@ -34,13 +34,13 @@ impl Client {
         !self.stuck.is_empty()
     }
 
-    /// Updates the records of the stuck processes, and ends those that have answered or only have requests that `may_block`.
+    /// Updates the records of the stuck processes, and ends those that have answered or only have requests that `may_block`, given whether they have dequeued an element.
     /// The run began at the monotonic time `since`.
     pub fn track_stuck(
         &mut self,
         since: Duration,
         records: &mut Vec<StuckClient>,
-        may_block: impl Fn(&Operation) -> bool,
+        may_block: impl Fn(&Operation, bool) -> bool,
     ) {
         let mut numbers = Vec::new();
         self.stuck.retain_mut(|StuckProcess { process, record }| {
@@ -58,7 +58,7 @@ impl Client {
             });
             let mut lines = Vec::new();
             process.write();
-            let is_silent = !process.open.values().all(|open| may_block(&open.operation))
+            let is_silent = !process.open.values().all(|open| may_block(&open.operation, process.has_received))
                 // One for each position bounds the number of processes in a long outage.
                 && !numbers.contains(&process.number)
                 && process.read(&mut lines)

@@ -18,7 +18,7 @@ use paxosctl_engine::plan::{Load, Plan};
 use paxosctl_engine::saved::record::{Fact, Service, StuckClient};
 use paxosctl_engine::system::ClientRoute;
 use paxosctl_engine::under_test::{ClosingStep, Observation};
-use paxosctl_engine::workload::{OpKind, Operation};
+use paxosctl_engine::workload::{Call, OpKind, Operation};
 
 use super::ExternalBackend;
 use super::client::OP_TIMEOUT;
@@ -84,8 +84,10 @@ impl Closing {
         self.services.note_fault();
     }
 
-    pub fn invoke(&mut self, operation: &Operation) {
-        self.services.invoke(operation);
+    pub fn invoke(&mut self, call: &Call) {
+        if call.client != READER {
+            self.services.invoke(&call.operation);
+        }
     }
 
     /// Whether the final reads are over.
@@ -112,8 +114,10 @@ impl ExternalBackend {
                 ..
             } = &mut self.closing;
             // Such a request may block by design. It would later take an element or a lock that nobody receives.
-            let may_block = |operation: &Operation| match operation.function {
-                OpKind::Dequeue => !(*limits_recoveries && services.has_waiting_element(operation)),
+            let may_block = |operation: &Operation, has_received: bool| match operation.function {
+                OpKind::Dequeue => {
+                    !(*limits_recoveries && has_received && services.has_waiting_element(operation))
+                }
                 function => matches!(function, OpKind::Poll | OpKind::Acquire),
             };
             worker.client.track_stuck(since, stuck, may_block);
