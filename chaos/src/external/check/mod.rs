@@ -148,6 +148,7 @@ pub fn judge_context(context: &Context) -> RunResult {
     result.longest_delay = check::deviation::longest_delay(context);
     result.overrides = crate::plan::overrides(context.plan);
     result.write_stall = write_stall::find(context);
+    result.has_closing_write = write_stall::has_closing_write(context);
     result.groups = rows::groups(context);
     result.leader_keys = rows::leader_keys(context, &result.groups);
     result.extend(checks);

@@ -28,17 +28,20 @@ pub(super) fn find(context: &Context) -> Option<WriteStall> {
         .then_some(WriteStall { from_us, to_us })
 }
 
-/// Describes writes that kept failing after the last fault, if no later write is known to have succeeded.
-pub(super) fn unresolved(context: &Context) -> Option<String> {
+/// Whether a write succeeded in the closing phase.
+pub(super) fn has_closing_write(context: &Context) -> bool {
     let mut servers =
         (context.circumstances.roll_call.iter()).flat_map(|roll_call| &roll_call.servers);
     let has_recovered = |retries: &Retries| {
         retries.has_recovered && matches!(retries.service, Service::Key { is_write: true, .. })
     };
-    if context.plan.expect.traffic.after == Some(0)
-        || servers.any(|server| server.write.after)
+    servers.any(|server| server.write.after)
         || services::retries(context).any(|(_, retries)| has_recovered(retries))
-    {
+}
+
+/// Describes writes that kept failing after the last fault, if no later write is known to have succeeded.
+pub(super) fn unresolved(context: &Context) -> Option<String> {
+    if context.plan.expect.traffic.after == Some(0) || has_closing_write(context) {
         return None;
     }
     let faults = context.injections.iter().filter(|it| it.was_attempted());

@@ -111,6 +111,9 @@ pub struct RunResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "WriteStall"))]
     pub write_stall: Option<WriteStall>,
+    /// Whether a write succeeded in the closing phase.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_closing_write: bool,
     /// The occurrences of each named event that the run could observe.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub events: BTreeMap<String, u64>,
@@ -540,6 +543,7 @@ impl RunResult {
             panics: Vec::new(),
             notes: Vec::new(),
             write_stall: None,
+            has_closing_write: false,
             events: BTreeMap::new(),
         }
     }

@@ -14,7 +14,7 @@ use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::{Call, OpKind, Outcome, Return};
 
 use super::ExternalBackend;
-use super::client::{ClientKind, lane_count};
+use super::client::{ClientKind, OP_TIMEOUT, lane_count};
 use super::node_map::ProcessShare;
 use super::start::StartError;
 use super::worker::{Worker, is_error};
@@ -516,9 +516,11 @@ impl ExternalBackend {
         // Otherwise the count says nothing about the servers of the failing clients.
         let is_count_known =
             self.probe.served_ops == [None, None] && self.probe.last_call == LastCall::Counted;
+        let is_within = |time| began.is_none_or(|it| monotonic() < it + time);
         let awaits_others = !is_count_known
-            && began.is_none_or(|it| monotonic() < it + OTHER_ANSWERS_TIMEOUT)
-            && !self.have_all_answered();
+            && ((is_within(OTHER_ANSWERS_TIMEOUT)
+                && !self.has_answers_from(self.roll_call.servers.len()))
+                || (is_within(OP_TIMEOUT) && !self.has_answers_from(1)));
         if is_over
             || (!awaits_newcomer
                 && !awaits_others
@@ -538,15 +540,20 @@ impl ExternalBackend {
         true
     }
 
-    fn have_all_answered(&mut self) -> bool {
-        let (mut servers, asker) = (self.roll_call.servers.iter_mut(), self.probe.asker.as_ref());
-        asker.is_some_and(|asker| {
-            servers.all(|it| {
-                asker
-                    .targets
-                    .iter()
-                    .all(|target| answers(it, *target).after)
-            })
+    /// Whether this many servers have answered each kind of operation after the run.
+    fn has_answers_from(&mut self, count: usize) -> bool {
+        let servers = &mut self.roll_call.servers;
+        let mut answered = |target| {
+            servers
+                .iter_mut()
+                .filter_map(|it| answers(it, target).after.then_some(()))
+                .count()
+        };
+        (self.probe.asker.iter()).any(|asker| {
+            asker
+                .targets
+                .iter()
+                .all(|target| answered(*target) >= count)
         })
     }
 }

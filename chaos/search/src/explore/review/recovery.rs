@@ -1,7 +1,7 @@
 //! Detects systems that pass their readiness check after a fault, but no longer serve.
 //!
 //! A run's traffic ends soon after its last heal, so a run that acknowledges nothing afterwards proves little: a correct
-//! system may just be slow. Such a run is repeated with traffic that goes on for the whole `settle` limit, and with the
+//! system may just be slow. The closing phase usually decides that. If it could send no write, the run is repeated with traffic that goes on for the whole `settle` limit, and with the
 //! expectation that acknowledgements resume. Repetitions are long, so they get only a small share of the search,
 //! unless the evidence is strong: the final reads failed, no write has ever been acknowledged after a restart, or
 //! several runs were silent for most of their time. Saturating runs are rare, so one that ends in silence is enough.
@@ -220,7 +220,7 @@ impl Explorer {
         };
         match is_unreadable {
             true => Some(Symptom::FinalReadsIncomplete),
-            false => has_stopped.then_some(Symptom::WritesStopped),
+            false => (has_stopped && !result.has_closing_write).then_some(Symptom::WritesStopped),
         }
     }
 
