@@ -37,6 +37,7 @@ impl Store {
             ("writes", "write") => return fail("read-only"),
             ("key", "write") if key == "k1" => return fail("read-only"),
             ("deletes", "delete") => return fail("internal error"),
+            ("absent", "delete") => return fail("already absent"),
             ("full", "enqueue") if self.queue.len() >= 10 => return fail("queue full"),
             ("transfers", "transfer") if !self.requests.is_multiple_of(4) => {
                 return fail("out of sync");
@@ -92,7 +93,8 @@ fn flawed_store() {
     let length = Duration::from_secs(variable("SECONDS").parse().expect("a number"));
     let (name, store) = (variable("NAME"), Mutex::new(Store::default()));
     let respond = |mut request: Value, is_old| -> io::Result<Value> {
-        let is_active = (ONSET..ONSET + length).contains(&started.elapsed());
+        let is_active =
+            (ONSET..ONSET + length).contains(&started.elapsed()) || variable("FLAW") == "absent";
         let flaw = if is_active {
             variable("FLAW")
         } else {
@@ -171,7 +173,7 @@ fn simulate(flaw: &str, seconds: u64, servers: u8, rest: &str) -> Value {
         "full" => ("queue", "durable", "mix: {enqueue: 4, dequeue: 1}"),
         "transactions" => ("rw-register", "serializable", "keys: 3"),
         "transfers" => ("bank", "linearizable", "mix: {read: 1, transfer: 3}"),
-        "deletes" => (
+        "deletes" | "absent" => (
             "register",
             "linearizable",
             "keys: 2, mix: {read: 1, write: 2, delete: 1}",
@@ -241,6 +243,17 @@ fn the_error_rate_of_transfers_counts_after_a_fault() {
         "out of sync",
     );
     assert_passes(&simulate("transfers", BRIEF, 1, fault));
+}
+
+#[apply(slow!)]
+fn deletions_that_never_find_anything_test_nothing() {
+    let result = simulate("absent", LASTING, 1, "");
+    assert!(
+        result["reasons"]
+            .to_string()
+            .contains("found anything to delete"),
+        "{result}"
+    );
 }
 
 #[apply(slow!)]

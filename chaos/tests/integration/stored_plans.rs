@@ -14,6 +14,8 @@ fn parsed() -> Plan {
     let plan = plan::parse(Path::new("/settings.yaml"), text);
     Plan {
         source: String::new(),
+        // The default of the release that stored it.
+        settle: std::time::Duration::from_secs(10),
         ..plan.unwrap_or_else(|errors| panic!("{errors}"))
     }
 }

@@ -12,6 +12,7 @@ use paxosctl_judge::workloads::{OpKind, Operation};
 use paxosctl_text::{count, percent, sanitize};
 
 use super::context::Context;
+use crate::plan::TrafficAction;
 use crate::workload::interner::ValueId;
 use crate::workload::{Model, Outcome};
 
@@ -101,12 +102,8 @@ fn of_deletions(context: &Context) -> Option<String> {
     };
     let mut deletions = context.own_ops().filter(is_deletion);
     let is_of_load = |it: &&Operation| {
-        !context
-            .plan
-            .cluster
-            .clients
-            .iter()
-            .any(|client| client == history.client(it))
+        let mut traffic = context.plan.traffic.iter();
+        traffic.any(|traffic| matches!(&traffic.what, TrafficAction::Load { name, .. } if name == history.client(it)))
     };
     let missed = Vec::from_iter(
         context
