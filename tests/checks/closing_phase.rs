@@ -233,6 +233,16 @@ fn each_service_must_come_back_within_the_time_of_a_start() {
     }
 }
 
+#[apply(slow!)]
+fn the_connections_of_a_backlog_do_not_hide_a_stalled_one() {
+    let fault = "faults: [{at: 2500ms, for: 500ms, pause: s1}]";
+    assert_violates(
+        &simulate("consumers", LASTING, 1, fault),
+        "settled",
+        "had waiting elements",
+    );
+}
+
 /// A bank's roll call has no write of its own.
 #[apply(slow!)]
 fn the_error_rate_of_transfers_counts_after_a_fault() {

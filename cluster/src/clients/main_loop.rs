@@ -1,7 +1,7 @@
 //! Main loop of a client process: reads requests from stdin and writes responses to stdout.
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use serde::Deserialize;
@@ -30,7 +30,8 @@ pub async fn serve<P: Protocol>(
     write_ready(&mut out, concurrency);
     flush(&mut out)?;
     let workers = (0..concurrency).map(|_| Worker::new(shared.clone()));
-    let idle = Rc::new(RefCell::new(Vec::from_iter(workers)));
+    // The first idle worker gets each request, so a connection that met a fault stays in use after the backlog has opened others.
+    let idle = Rc::new(RefCell::new(BTreeMap::from_iter(workers.enumerate())));
     let mut busy = JoinSet::new();
     let mut queued: VecDeque<Request> = VecDeque::new();
     let mut input = AsyncStdin::open().map_err(stdin_error)?;
@@ -39,13 +40,13 @@ pub async fn serve<P: Protocol>(
     let mut at_eof = false;
     loop {
         while !queued.is_empty()
-            && let Some(mut worker) = idle.borrow_mut().pop()
+            && let Some((number, mut worker)) = idle.borrow_mut().pop_first()
         {
             let request = queued.pop_front().expect("it is not empty");
             let idle = Rc::clone(&idle);
             busy.spawn_local(erased(async move {
                 let response = worker.execute(request).await;
-                idle.borrow_mut().push(worker);
+                idle.borrow_mut().insert(number, worker);
                 response
             }));
         }
