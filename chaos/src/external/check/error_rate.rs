@@ -32,13 +32,14 @@ pub(super) const MAX_CHARS: usize = 200;
 const ALREADY_ABSENT: &str = "already absent";
 
 /// Lower-case fragments of errors that mean an abort, whatever the operation. The codes are Maelstrom's.
-const ABORTS: [&str; 9] = [
+const ABORTS: [&str; 10] = [
     "abort",
     "conflict",
     "deadlock",
     "could not serialize",
     "serialization failure",
     "rolled back",
+    "try restarting transaction",
     "another transaction",
     "error 14:",
     "error 30:",
