@@ -209,8 +209,14 @@ fn series_saves_only_runs_that_did_not_pass() {
     assert!(index.to_string_lossy().starts_with("series-"), "{index:?}");
     assert_eq!(saved, ["bad", "latest"]);
     let runs = fs::read_dir(workdir.path().join(".paxosctl/runs/bad")).expect("runs");
-    // Seven runs, plus the `latest` link.
-    assert_eq!(runs.count(), 7 + 1);
+    // Seven runs, plus the `latest` link and a copy of the index.
+    assert_eq!(runs.count(), 7 + 2);
+    // A browser resolves the link back without following `latest`, so it arrives in either directory.
+    for dir in [".paxosctl/runs", ".paxosctl/runs/bad"].map(|dir| workdir.path().join(dir)) {
+        let page = fs::read_to_string(dir.join("latest/report.html")).expect("a page");
+        assert!(page.contains(&format!("\"./../{}\"", index.display())));
+        assert!(dir.join(&index).is_file());
+    }
     workdir
         .run(&["check", ".paxosctl/runs/bad/latest"])
         .expect_code(1);

@@ -360,6 +360,17 @@ fn pages_fit_a_phone() {
     browser.wait_for_text("#parent", "series of bad, good");
     browser.click("#parent a");
     browser.wait_for_text("h1", "1 of 2");
+
+    let series = ["run", "--sim", "bad.yaml", "--runs=2", "--no-shrink"];
+    workdir.run(&series).expect_code(1);
+    let runs = workdir.path().join(".paxosctl/runs");
+    for latest in ["latest", "bad/latest"] {
+        browser.open(&format!("file://{}/{latest}/report.html", runs.display()));
+        browser.click("#parent a");
+        browser.wait_for_text("h1", "0 of 2");
+        browser.click("main a");
+        browser.wait_for_text("#parent", "series of bad");
+    }
     browser.expect_no_errors();
 }
 

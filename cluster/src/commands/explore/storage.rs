@@ -147,7 +147,7 @@ impl Storage {
             title += &format!(", finding `{}`", check.property);
         }
         let path = self.dir.join(report::PAGE);
-        write_page(&dir, &checked, Some(&ParentPage { title, path }))
+        write_page(&dir, &checked, Some(ParentPage { title, path }))
     }
 }
 

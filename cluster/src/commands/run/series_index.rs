@@ -1,7 +1,10 @@
 //! The index page that every series saves beside its runs.
+//!
+//! A browser resolves `..` without following symbolic links, so `runs/PLAN/TIME/..` and `runs/latest/..` differ. Each of
+//! these directories therefore gets the index, and a run's page links just one level up.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use paxosctl_engine::report::{ParentPage, html_index};
 use paxosctl_engine::saved::result::RunResult;
@@ -38,15 +41,26 @@ pub(super) fn choose(location: &RunLocation, runs: &RunMatrix) -> ParentPage {
     }
 }
 
+/// The copy of the index to which the page of this run links.
+pub(super) fn beside(index: &Path, run: &Path) -> PathBuf {
+    run.with_file_name(index.file_name().unwrap_or_default())
+}
+
 /// Writes the index, and returns its path. An error is only a warning: it must not replace the verdict.
 pub(super) fn save<'a>(request: &'a RunRequest, results: &[RunResult]) -> Option<&'a Path> {
     let path = &request.series_index.as_ref()?.path;
-    let page_of = |result: &RunResult| {
-        let dir = RunDir::open_with_result(result.run_dir.as_ref()?.as_ref()).ok()?;
-        Some(link(path, &dir.page()))
+    let dir_of =
+        |result: &RunResult| RunDir::open_with_result(result.run_dir.as_ref()?.as_ref()).ok();
+    let dirs = Vec::from_iter(results.iter().map(dir_of));
+    let copies = dirs.iter().flatten().map(|dir| beside(path, dir.path()));
+    let write = |copy: PathBuf| {
+        let pages = dirs
+            .iter()
+            .map(|dir| Some(link(&copy, &dir.as_ref()?.page())));
+        private_fs::write(&copy, html_index(results.iter().zip(pages)))
     };
-    let page = html_index(results.iter().map(|result| (result, page_of(result))));
-    let written = private_fs::make_dir(path.parent()?).and_then(|()| private_fs::write(path, page));
+    let mut copies = BTreeSet::from_iter(copies.chain([path.clone()])).into_iter();
+    let written = private_fs::make_dir(path.parent()?).and_then(|()| copies.try_for_each(write));
     let warn = |error| note(&format!("warning: {}", Failure::file("write", path, error)));
     written.map_err(warn).ok().map(|()| path.as_path())
 }

@@ -112,7 +112,7 @@ impl FinishedRun {
             title: "the run that this one minimizes".into(),
             path: original.page(),
         };
-        report::write_page(&dir, &checked, Some(&parent))?;
+        report::write_page(&dir, &checked, Some(parent))?;
         Ok(checked.result)
     }
 }

@@ -55,7 +55,11 @@ impl Run<'_> {
         let mut executed = executor.execute(self, &dir, display)?;
         let mut checked = judge::judge(self, &dir, &mut executed, display)?;
         save::save(self, &dir, executed, &mut checked, display)?;
-        report::write_page(&dir, &checked, self.series_index)?;
+        let index = self.series_index.map(|index| ParentPage {
+            title: index.title.clone(),
+            path: super::series_index::beside(&index.path, dir.path()),
+        });
+        report::write_page(&dir, &checked, index)?;
         Ok(checked)
     }
 

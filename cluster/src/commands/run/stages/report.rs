@@ -38,15 +38,14 @@ const MAX_TABLE_WIDTH: u16 = 80;
 pub(in crate::commands) fn write_page(
     dir: &RunDir,
     checked: &CheckedRun,
-    parent: Option<&ParentPage>,
+    mut parent: Option<ParentPage>,
 ) -> Result<(), Failure> {
     if is_trial() {
         return Ok(());
     }
-    let parent = parent.map(|parent| ParentPage {
-        title: parent.title.clone(),
-        path: link(&dir.page(), &parent.path),
-    });
+    if let Some(parent) = &mut parent {
+        parent.path = link(&dir.page(), &parent.path);
+    }
     write_unless_full(&dir.page(), &page(checked, parent.as_ref(), true))
 }
 
