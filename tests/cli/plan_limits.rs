@@ -15,6 +15,10 @@ fn assert_refused(command: &str, rest: &str, line: usize, message: &str) {
         assert!(errors.contains(expected), "no `{expected}` in {errors}");
     }
     assert_eq!(errors.matches("-->").count(), 1, "{errors}");
+    for key in ["burst", "bytes"] {
+        let is_named = errors.contains(&format!("`{key}`"));
+        assert!(!is_named || rest.contains(key), "{errors}");
+    }
 }
 
 fn list(key: &str, item: &str, count: usize) -> String {

@@ -40,22 +40,22 @@ pub(super) fn lint(plan: &Plan) -> Option<Lint> {
                 false => reads,
             };
         }
-        line = line.or(Some(traffic.line));
+        line = line.or(Some((traffic.line, load)));
     }
     let mib = (history_bytes + full_reads * stored_bytes / 2.0) / f64::from(1 << 20);
     let size = format_bytes((mib / 1024.0).round() as u64 * (1 << 30));
-    let lower = if has_bytes {
-        "lower `rate`, `for` or `bytes`"
+    let more: &[&str] = if has_bytes {
+        &["for", "bytes"]
     } else {
-        "lower `rate` or `for`"
+        &["for"]
     };
-    line.filter(|_| mib > MAX_HISTORY_MIB).map(|line| Lint {
+    line.filter(|_| mib > MAX_HISTORY_MIB).map(|(line, load)| Lint {
         line,
         message: format!("the history will hold about {size} of values, and checking it needs more memory than that"),
         help: if has_read_mix {
-            format!("each read returns a whole collection: remove `mix`, or {lower}")
+            format!("each read returns a whole collection: remove `mix`, or {}", load.advice(more))
         } else {
-            lower.to_owned()
+            load.advice(more)
         },
     })
 }

@@ -60,6 +60,19 @@ impl Load {
             .reduce(|steady, bursts| steady + bursts)
     }
 
+    /// Help for a load that is too large: ``lower `rate` or `for` ``. It names the keys that set this load's rate, and `more`.
+    pub(crate) fn advice(&self, more: &[&str]) -> String {
+        let mut keys = Vec::from_iter(self.rate.and(Some("rate")));
+        keys.extend(self.burst.and(Some("burst")));
+        keys.extend(keys.is_empty().then_some("clients"));
+        match &[&keys, more].concat()[..] {
+            [first @ .., last] if !first.is_empty() => {
+                format!("lower `{}` or `{last}`", first.join("`, `"))
+            }
+            only => format!("lower `{}`", only.concat()),
+        }
+    }
+
     /// Converts to the chat client's load configuration.
     pub fn to_chat_load(&self) -> ChatLoad {
         ChatLoad {

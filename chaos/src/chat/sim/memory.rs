@@ -40,8 +40,12 @@ pub fn check_memory(plan: &Plan, available: u64) -> Result<(), String> {
         needed += seconds * rate * (operation_bytes + text_copies * text_bytes);
         needed += seconds * rate.min(MAX_SLOT_RATE) * servers * SLOT_BYTES;
         if needed > available as f64 {
+            let help = match &traffic.what {
+                TrafficAction::Load { load, .. } => load.advice(&["for"]),
+                _ => "send fewer messages".to_owned(),
+            };
             return Err(format!(
-                "simulating the traffic up to this item needs about {:.1} GB of memory, but {:.1} GB are available\n --> {}:{}\n  = help: lower `rate`, `for`, `clients` or `bytes`",
+                "simulating the traffic up to this item needs about {:.1} GB of memory, but {:.1} GB are available\n --> {}:{}\n  = help: {help}",
                 needed / 1e9,
                 available as f64 / 1e9,
                 paxosctl_text::sanitize(&plan.path.to_string_lossy()),

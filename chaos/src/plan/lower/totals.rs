@@ -10,7 +10,7 @@ use crate::plan::error::SourceSpan;
 use crate::units::MAX_RATE;
 
 /// A limit on a sum: its maximum, what it counts, and how to stay below it.
-pub(super) struct Total(u64, &'static str, &'static str);
+pub(super) struct Total<'a>(u64, &'static str, &'a str);
 
 const USE_A_LOAD: &str = "lower `times`, or use a load: load: {clients: 8, rate: 100/s}";
 const FEWER_FAULTS: &str = "lower `times`, or make `every` longer";
@@ -39,11 +39,7 @@ pub(super) const RULES: Total = Total(
 pub(super) const SCRIPTS: Total = Total(1_000, "scripts", "join them into fewer scripts");
 const SESSIONS: Total = Total(100_000, "clients in its loads", "lower `clients`");
 const KEYS: Total = Total(10_000_000, "keys in its loads", "lower `keys`");
-const OPERATIONS: Total = Total(
-    100_000_000,
-    "operations in its loads",
-    "lower `rate`, `burst` or `for`",
-);
+const MAX_OPERATIONS: u64 = 100_000_000;
 
 impl Lowering {
     /// Adds to a total, and returns whether it is still within its limit. Only the first excess is reported.
@@ -82,13 +78,18 @@ impl Lowering {
                 );
                 // An excessive rate is reported below.
                 let operations = rate.min(MAX_RATE) * load.lasts.as_secs_f64();
-                self.add_to(OPERATIONS, operations as u64, *span);
-                changes.extend([(traffic.at, rate, *span), (traffic.ends(), -rate, *span)]);
+                let help = load.advice(&["for"]);
+                let total = Total(MAX_OPERATIONS, "operations in its loads", &help);
+                self.add_to(total, operations as u64, *span);
+                changes.extend([
+                    (traffic.at, rate, span, load),
+                    (traffic.ends(), -rate, span, load),
+                ]);
             }
         }
-        changes.order_by(|(at, change, _)| (*at, *change > 0.0));
+        changes.order_by(|(at, change, ..)| (*at, *change > 0.0));
         let mut rate = 0.0;
-        for (_, change, span) in changes {
+        for (_, change, span, load) in changes {
             rate += change;
             if rate.round() > MAX_RATE {
                 let message = format!(
@@ -96,7 +97,7 @@ impl Lowering {
                 );
                 return self
                     .errors
-                    .error_with_help(span, message, "lower `rate` or `burst`");
+                    .error_with_help(*span, message, load.advice(&[]));
             }
         }
     }
