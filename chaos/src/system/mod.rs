@@ -149,6 +149,11 @@ impl System {
         }
     }
 
+    /// See [`Description::lacks_traffic`].
+    pub fn lacks_traffic(&self) -> bool {
+        self.description().is_some_and(Description::lacks_traffic)
+    }
+
     /// The description of an external system.
     pub fn description(&self) -> Option<&Description> {
         match self {

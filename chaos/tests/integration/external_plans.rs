@@ -599,9 +599,8 @@ fn description_errors_point_into_its_own_file() {
             format!("{name}:{}:{}", e.line, e.column)
         })
         .collect();
-    // The rest of the plan is checked only against a valid description.
-    assert_eq!(positions, ["my.yaml:2:24"]);
-    assert!(errors[0].source_line.contains("tee log"));
+    assert_eq!(positions, ["plan.yaml:7:10", "my.yaml:2:24"]);
+    assert!(errors[1].source_line.contains("tee log"));
 }
 
 #[test]

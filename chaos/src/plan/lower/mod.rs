@@ -221,7 +221,10 @@ impl Lowering {
         self.names.server_naming = maelstrom::server_names(&raw);
         // The description refers to servers by name, and may itself say how many there are.
         let requested = self.requested_cluster(&raw);
-        self.choose_system(&raw, base)?;
+        if self.choose_system(&raw, base).is_none() {
+            self.check_without_system(&raw);
+            return None;
+        }
         let (clients, cluster) = self.cluster(&raw, requested, start);
         self.check_client(&raw);
         let claims = self.plan_claim(&raw);
@@ -245,10 +248,11 @@ impl Lowering {
         // Faults and traffic refer to each other's names: collect them before either is checked.
         self.collect_clients(clients.as_deref().unwrap_or_default(), &items)?;
         let traffic = self.traffic(clients.as_deref(), &items, &lines);
-        // If another error leaves the end unknown, avoid follow-up errors.
+        // If another error leaves the end unknown, avoid follow-up errors. A system that takes no traffic has no end.
         let is_end_known = self.errors.count() == errors_before
             && !raw.is_meant("traffic")
-            && self.is_workload_known;
+            && self.is_workload_known
+            && !self.system.as_ref().is_some_and(System::lacks_traffic);
         let end = is_end_known.then(|| end_of_traffic(&traffic));
         let (faults, random) = self.faults(raw.faults, end);
         let settle = raw.settle.map_or(Some(self.default_settle()), |settle| {

@@ -8,7 +8,9 @@ use super::Lowering;
 use super::system::{Origin, PlaceholderScope, SIZE_KEYS};
 use crate::plan::error::did_you_mean;
 use crate::plan::files::absolute;
-use crate::plan::raw::{RawDescription, RawEntry, RawOverrides, RawPlan, add_unknown_key};
+use crate::plan::raw::{
+    RawDescription, RawEntry, RawFault, RawOverrides, RawPlan, RawTraffic, add_unknown_key,
+};
 use crate::plan::yaml::{self, Content, YamlNode};
 use crate::plan::{capabilities, files, json};
 use crate::system::{
@@ -51,6 +53,17 @@ impl Lowering {
         }
         self.choose_workload(raw);
         Some(())
+    }
+
+    /// Checks what does not depend on the system: the keys of traffic items and faults, and the times.
+    pub(super) fn check_without_system(&mut self, raw: &RawPlan) {
+        let traffic = self.items(raw.traffic, RawTraffic::read);
+        let faults = self.items(raw.faults, RawFault::read);
+        let times = traffic.iter().map(|(_, item)| [item.at, item.lasts]);
+        let times = times.chain(faults.iter().map(|(_, item)| [item.at, item.lasts]));
+        for time in times.chain([[raw.settle, raw.stalls]]).flatten().flatten() {
+            self.duration(time);
+        }
     }
 
     fn choose_workload(&mut self, raw: &RawPlan) {

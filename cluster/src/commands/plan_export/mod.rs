@@ -91,6 +91,9 @@ pub fn export(
             "the plan contains {secrets} in clear text{mode}; review it before you share it"
         ));
     }
+    if header.system().lacks_traffic() {
+        note("for a verdict, add `clients` or `load` to its system, and `traffic` to the plan");
+    }
     for left_out in &chat.omissions {
         note(left_out);
     }

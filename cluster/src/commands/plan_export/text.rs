@@ -140,8 +140,12 @@ pub(super) fn plan(
             is_dynamic: false,
             members: None,
         },
+        traffic: if system.lacks_traffic() {
+            Vec::new()
+        } else {
+            traffic(from_tenths(span.end_tenths()), work, &messages)
+        },
         system,
-        traffic: traffic(from_tenths(span.end_tenths()), work, &messages),
         faults: plan_faults,
         random: Vec::new(),
         stalls: None,
@@ -169,7 +173,8 @@ fn head(beginning: &RecordHeader, names: &ServerRenames) -> Vec<String> {
             "{}. Written by `paxosctl plan export`. The comment after each fault is",
             beginning.plan.display()
         ),
-        "the original command. The load gives the checks a history to examine.".to_owned(),
+        "the original command. The checks need traffic, which gives them a history to examine."
+            .to_owned(),
     ];
     if !names.changed.is_empty() {
         head.push("A plan numbers servers without gaps, and uses each name once:".to_owned());

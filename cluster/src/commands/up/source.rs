@@ -152,10 +152,8 @@ fn is_description(file: &Path) -> bool {
 /// Refuses to test a system to which nothing can send traffic.
 pub(crate) fn check_testable(plan: &Plan) -> Result<(), Failure> {
     let (message, help) = Description::NO_TRAFFIC;
-    match plan.system.description() {
-        Some(description) if description.lacks_traffic() => {
-            Err(Failure::Usage(format!("{message}\n  = help: {help}")))
-        }
-        _ => Ok(()),
+    if plan.system.lacks_traffic() {
+        return Err(Failure::Usage(format!("{message}\n  = help: {help}")));
     }
+    Ok(())
 }
