@@ -13,7 +13,7 @@ servers:
   ready: {tcp: 6379}
 clients: {speaks: redis}
 workloads: [register]
-do: {restore: "sh -c 'echo broken; false'"}
+do: {restore: "sh -c 'echo broken; false'", silent: "sh -c 'exit 3'"}
 "#;
 
 const RESTARTS: &str = "
@@ -24,6 +24,7 @@ faults:
   - {at: 100ms, kill: s1/idle, restart_after: 100ms}
   - {at: 500ms, do: {restore: s1}}
   - {at: 900ms, kill: s1, restart_after: 100ms}
+  - {at: 1300ms, do: {silent: s1}}
 ";
 
 #[apply(slow!)]
@@ -38,7 +39,10 @@ fn each_restart_counts_once_and_a_failed_action_may_have_had_effects() {
     let effect = "restore failed at s1 (exit 1: broken); it may have had partial effects";
     let observed = result["faults"][1]["effect"].as_str().expect("a text");
     assert!(observed.starts_with(effect), "{observed}");
-    assert_eq!(result["faults"][1]["problem"], effect);
+    assert_eq!(result["faults"][1]["bit"], false);
+    assert_eq!(result["faults"][1]["problem"], Value::Null);
+    let silent = result["faults"][3]["effect"].as_str().expect("a text");
+    assert!(silent.contains("(exit 3);"), "{silent}");
     assert!(
         output.stderr.contains(&format!("({effect})")),
         "{}",
@@ -82,4 +86,16 @@ fn an_invalid_description_causes_no_errors_in_the_plan() {
             "{errors}"
         );
     }
+    // Errors that no description could cause are still reported.
+    workdir.write_file(
+        "plan.yaml",
+        "version: 1\nsystem: shop.yaml\nfaults:\n- {at: 1, kill: app}\n- {at: 1s, kil: app}\n- {at: 1s, kill: app}",
+    );
+    let errors = workdir.run(&["validate", "plan.yaml"]).stderr;
+    let lines = ["shop.yaml:", "plan.yaml:4", "plan.yaml:5", "plan.yaml:6"];
+    assert_eq!(
+        lines.map(|line| errors.contains(line)),
+        [true, true, true, false],
+        "{errors}"
+    );
 }

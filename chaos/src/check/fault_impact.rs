@@ -402,6 +402,7 @@ pub(crate) fn rows(base: &CheckBase, impact: &dyn FaultImpact) -> Vec<FaultRow> 
                 false => Vec::new(),
             };
             let links = links.into_iter();
+            let mut changes = injection.breaks.iter().flat_map(|line| &line.changes);
             FaultRow {
                 links: links
                     .map(|(link, packets)| LinkRow { link, packets })
@@ -419,7 +420,11 @@ pub(crate) fn rows(base: &CheckBase, impact: &dyn FaultImpact) -> Vec<FaultRow> 
                 never_ready: readiness.never,
                 level_us: impact.catch_up_us(injection),
                 bit: reason.is_none(),
-                problem: reason,
+                problem: if changes.any(NodeChange::is_partial) {
+                    None
+                } else {
+                    reason
+                },
             }
         })
         .collect()

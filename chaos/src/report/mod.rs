@@ -40,7 +40,7 @@ pub use run::{pretty_json, verdict_line};
 
 pub use imported::{HistoryReport, Render};
 
-pub use phrases::explain_violation;
+pub use phrases::{explain_violation, response_time};
 pub use real_vs_sim::{COMPARISON_HEADER, ModeComparison, compare_modes};
 
 pub use document::terminal::{TerminalStyle, wrap_text};

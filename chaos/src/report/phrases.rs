@@ -53,6 +53,14 @@ fn acknowledged(result: &RunResult) -> String {
     format!("{total} acknowledged ({by_probe} of the probe)")
 }
 
+/// `after 3.2 ms`. The probe's first writes precede the run, and are recorded at time 0 without their latency.
+pub fn response_time(called_us: u64, returned_us: u64) -> String {
+    match returned_us {
+        0 => "before the run".to_owned(),
+        _ => format!("after {}", time(returned_us.saturating_sub(called_us))),
+    }
+}
+
 /// `the plan overrides reads: serializable`
 pub(super) fn overrides(result: &RunResult) -> Option<String> {
     let settings = sanitize(&result.overrides.join(" · "));

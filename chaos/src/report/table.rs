@@ -282,7 +282,6 @@ pub(crate) fn faults(rows: &[FaultRow]) -> ReportTable {
         };
         let effect = match &row.problem {
             Some(problem) if row.never_fired() => format!("NO EFFECT: {problem}"),
-            Some(problem) if observed.contains(problem) => observed.to_owned(),
             Some(problem) => format!("{observed} — NO EFFECT: {problem}"),
             None => observed.to_owned(),
         };

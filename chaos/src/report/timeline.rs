@@ -118,6 +118,7 @@ pub(crate) struct FaultBand {
     pub planned: String,
     pub target: String,
     pub effect: String,
+    pub took_effect: bool,
     pub problem: Option<String>,
     pub from_us: u64,
     /// `None`: never healed.
@@ -351,6 +352,7 @@ pub(crate) fn bands(result: &RunResult) -> Vec<FaultBand> {
             200,
         ),
         effect: sanitize(&row.effect.replace('\n', "; ")),
+        took_effect: row.bit,
         problem: row.problem.as_deref().map(sanitize),
         from_us: row.fired_at_us,
         // A fault that was never injected affected no node and has no duration.

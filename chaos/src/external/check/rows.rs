@@ -204,14 +204,15 @@ pub(super) fn clients(context: &Context) -> Vec<ClientRow> {
     rows
 }
 
-/// The most common errors that clients reported.
+/// The most common errors that clients reported. Refusals that belong to the workload are not errors.
 pub(super) fn errors(context: &Context) -> Vec<ErrorRow> {
     let history = context.history;
     let mut times = BTreeMap::new();
     for operation in &history.asked.operations {
-        let is_refusal = operation.function == OpKind::Cas && operation.outcome == Outcome::Fail
-            || super::error_rate::found_nothing(context, operation);
-        if !operation.error.is_null() && !is_refusal && !context.is_probe(operation) {
+        if !operation.error.is_null()
+            && !context.is_refusal(operation)
+            && !context.is_probe(operation)
+        {
             let client = history.asked.client_index(operation);
             *times.entry((client, operation.error)).or_default() += 1;
         }

@@ -57,6 +57,14 @@ fn errors_are_listed_per_client() {
 }
 
 #[test]
+fn a_refused_lock_is_no_error() {
+    let script = "ann 10..20 acquire k0\nbob 30..40! acquire k0\ncy 50..60? acquire k0\nfinal 100";
+    let (result, _) = reported(&synthetic_run(Model::Mutex, Claim::Linearizable, script));
+    let clients = Vec::from_iter(result.errors.iter().map(|row| row.client.as_str()));
+    assert_eq!(clients, ["cy"]);
+}
+
+#[test]
 fn violation_operations_are_rendered() {
     let (result, _) = reported(&stale());
     let text = result.tables(PLAIN);

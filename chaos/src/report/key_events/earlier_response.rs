@@ -6,7 +6,7 @@
 use super::{event, log_event};
 use crate::name::server_of;
 use crate::report::logs::Logs;
-use crate::report::text::time;
+use crate::report::phrases::response_time;
 use crate::saved::result::{KeyEvent, KeyEventKind, OperationRow, Violation};
 use crate::workload::Outcome;
 
@@ -22,9 +22,9 @@ pub(super) fn events(violation: &Violation, logs: &Logs) -> Vec<KeyEvent> {
         .iter()
         .rfind(|it| pending.contains(&it.at_us) && server == Some(&logs.sources[it.source].node));
     let text = format!(
-        "earlier response{}, after {}: {}",
+        "earlier response{}, {}: {}",
         server.map_or_else(String::new, |it| format!(", from {it}")),
-        time(returned_us.saturating_sub(row.called_us)),
+        response_time(row.called_us, returned_us),
         row.what
     );
     let response = event(

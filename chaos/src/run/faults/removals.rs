@@ -370,8 +370,8 @@ impl Run<'_> {
             .front_mut()
             .filter(|it| matches!(it.stage, Stage::Started | Stage::Joining(_)))
             .map(|addition| {
-                let last = last_lines.last().map_or("", String::as_str);
-                addition.problem = Some(paxosctl_text::message(&format!("{status}: {last}")));
+                let last = last_lines.last().map_or_default(|line| format!(": {line}"));
+                addition.problem = Some(paxosctl_text::message(&format!("{status}{last}")));
                 (addition.cause.clone(), addition.action.clone())
             })
             .or(added_by);

@@ -414,7 +414,7 @@ pub struct FaultRow {
     pub level_us: Option<u64>,
     /// Whether the fault took effect.
     pub bit: bool,
-    /// Why the fault counts as having had no effect.
+    /// Why the fault counts as having had no effect. Null for an action that failed, which may have had some: see `effect`.
     pub problem: Option<String>,
     /// The packets that its rules affected on each link, if they were counted per link.
     #[serde(default)]

@@ -68,9 +68,10 @@ impl ExecResult {
 
     /// The last line of output, or the reason for the failure.
     pub fn outcome(&self) -> Result<String, String> {
-        match self.is_well() {
-            true => Ok(self.last_line()),
-            false => Err(format!("{}: {}", self.status, self.last_line())),
+        match self.last_line() {
+            line if self.is_well() => Ok(line),
+            line if line.is_empty() => Err(self.status.clone()),
+            line => Err(format!("{}: {line}", self.status)),
         }
     }
 

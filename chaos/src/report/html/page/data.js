@@ -34,6 +34,9 @@ function readOperations(columns) {
 const operations = timeline && readOperations(timeline.operations);
 // A refusal that belongs to the workload is drawn as an answer.
 const isRefused = (place) => timeline.operations.fates[place] === "6";
+// The probe's first writes are recorded at time 0, without their latency.
+const precedesRun = (place) => operations.said[place] === 0 && operations.latency[place] === 1;
+const responseTime = (place) => precedesRun(place) ? "before the run" : `after ${time(operations.latency[place])}`;
 const hasRefusals = timeline?.operations.fates.includes("6");
 const damageKinds = Object.keys(DAMAGE).filter((kind) => operations?.damage.includes(kind));
 const damageOf = (place) => DAMAGE[operations.damage[place]];

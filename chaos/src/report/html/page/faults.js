@@ -52,7 +52,7 @@ function drawFaults(context, height) {
       context.fillRect(x, y, width, ROW - 3);
       context.globalAlpha = 1;
       context.fillRect(x, y, 3, ROW - 3);
-      if (band.problem) hatch(context, x, y, width, ROW - 3, colours.doubt);
+      if (band.took_effect === false) hatch(context, x, y, width, ROW - 3, colours.doubt);
     }
     context.fillStyle = colours.text;
     for (const { row, from, shown } of placed) context.fillText(shown, from + 7, flags() + row * ROW + ROW / 2);
@@ -134,7 +134,7 @@ function tipOfFaults(x, y) {
   return [
     `${band.fault} ${band.planned}`, band.target, band.effect,
     ...listed(band.links ?? []),
-    ...(band.problem && !band.effect.includes(band.problem) ? [`no effect: ${band.problem}`] : []), `from ${moment(band.from_us)} ${healed}`,
+    ...(band.problem ? [`no effect: ${band.problem}`] : []), `from ${moment(band.from_us)} ${healed}`,
   ].filter(Boolean);
 }
 

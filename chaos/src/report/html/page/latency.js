@@ -9,7 +9,7 @@ const latencyRange = operations && rangeOfLatency();
 function rangeOfLatency() {
   let low = Infinity, high = 0;
   operations.latency.forEach((latency, place) => {
-    if (operations.fate[place] !== OK) return;
+    if (operations.fate[place] !== OK || precedesRun(place)) return;
     low = Math.min(low, latency);
     high = Math.max(high, latency);
   });

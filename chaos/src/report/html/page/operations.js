@@ -115,9 +115,9 @@ function tipOfOperation(place) {
   const lines = [`${rows.clients[rows.client[place]]}: ${texts[place] || (key ? `${operations.read[place] ? "read" : "write"} of ${key}` : operations.read[place] ? "read" : "write")}`];
   lines.push(`invoked at ${moment(said[place])}`);
   const server = servers[via[place] - 1], by = server ? ` on ${server}` : "";
-  if (fate[place] === OK) lines.push(`${isRefused(place) ? "refused" : "completed"}${by} after ${time(latency[place])}`);
+  if (fate[place] === OK) lines.push(`${isRefused(place) ? "refused" : "completed"}${by} ${responseTime(place)}`);
   if (fate[place] === FAILED) lines.push(`failed after ${time(latency[place])}: it had no effect`);
-  if (fate[place] === UNKNOWN) lines.push(`${answered ? `indeterminate after ${time(latency[place])}` : "no response"}: it may have taken effect`);
+  if (fate[place] === UNKNOWN) lines.push(`${answered ? `indeterminate ${responseTime(place)}` : "no response"}: it may have taken effect`);
   if (damageOf(place)) lines.push(`✕ ${damageOf(place)[1]}`);
   return lines;
 }

@@ -38,8 +38,8 @@ function cards() {
   if (unknown > 0) shown.push([whole(unknown), "unknown outcome", "doubt"]);
   if (reads > 0) shown.push([whole(reads), "reads"]);
   if (latency) {
-    shown.push([time(latency.p50_us), "latency p50"], [time(latency.p95_us), "latency p95"]);
-    shown.push([time(latency.p99_us), "latency p99"], [time(latency.max_us), "latency max"]);
+    const measured = sent > 0 ? data.writes : "reads";
+    for (const rank of ["p50", "p95", "p99", "max"]) shown.push([time(latency[`${rank}_us`]), `${rank} latency of ${measured}`]);
   }
   if (longest_gap_us !== null) shown.push([time(longest_gap_us), `longest stall, at ${moment(longest_gap_at_us)} (excluding outages that faults forced)`]);
   return shown;
