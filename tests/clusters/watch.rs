@@ -5,11 +5,13 @@
 mod scenarios;
 
 use std::fs::{self, File};
-use std::io::Write;
-use std::net::TcpStream;
+use std::io::{self, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Child;
+use std::sync::Arc;
+use std::thread;
 
 use crate::harness::{Need, require};
 use crate::support::synthetic_run::write_synthetic_run;
@@ -67,6 +69,21 @@ impl Watch {
             assert!(found.is_some() || !has_exited, "{text}");
             found.map(|(found, _)| found.to_owned())
         })
+    }
+
+    /// Starts the command with a `$BROWSER` that notes its argument, and returns that too.
+    fn start_with_browser(workdir: &Workdir, arguments: &[&str]) -> (Watch, PathBuf) {
+        // Another test's child may still hold a file of this process open for writing, so a copy is executed.
+        let script = "#!/bin/sh\necho \"$1\" > \"$0.new\" && mv \"$0.new\" \"$0.opened\"\n";
+        workdir.write_file("open.txt", script);
+        let mut install = workdir.shell("install open.txt open");
+        wait_for_exit(install.spawn().expect("a shell")).expect_code(0);
+        let program = workdir.path().join("open");
+        let watch = Watch::start(workdir, arguments, program.to_str());
+        let opened = wait_until("$BROWSER runs", || {
+            fs::read_to_string(program.with_extension("opened")).ok()
+        });
+        (watch, opened.trim().into())
     }
 
     fn address(&mut self) -> String {
@@ -135,6 +152,30 @@ impl HttpSession {
     }
 }
 
+/// Forwards another port to that of `address`, as `ssh -L` does, and returns the address at the new port.
+fn forward(address: &str) -> String {
+    let rest = address.strip_prefix("http://").expect("a URL");
+    let (target, path) = rest.split_once('/').expect("a path");
+    let target = target.to_owned();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let port = listener.local_addr().expect("an address").port();
+    thread::spawn(move || {
+        for near in listener.incoming().flatten() {
+            let Ok(far) = TcpStream::connect(&target) else {
+                return;
+            };
+            let [near, far] = [near, far].map(Arc::new);
+            for (from, to) in [(near.clone(), far.clone()), (far, near)] {
+                thread::spawn(move || {
+                    let _ = io::copy(&mut &*from, &mut &*to);
+                    to.shutdown(Shutdown::Write)
+                });
+            }
+        }
+    });
+    format!("http://localhost:{port}/{path}")
+}
+
 fn node_selector(name: &str) -> String {
     format!("[data-node={name}]")
 }
@@ -185,8 +226,11 @@ fn only_the_owner_has_access_and_slow_clients_block_nobody() {
         .run(&["run", "quickstart", "--runs", "2", "--watch"])
         .expect_code(2);
     workdir.run(&["up", "quickstart", "-d"]).expect_code(0);
-    let mut watch = Watch::start(&workdir, &["watch"], Some("true"));
-    let file = PathBuf::from(watch.wait_for_stderr("in your browser through ", ";"));
+    let (mut watch, file) = Watch::start_with_browser(&workdir, &["watch"]);
+    assert_eq!(
+        watch.wait_for_stderr("in your browser through ", ";"),
+        file.to_string_lossy()
+    );
     assert_eq!(
         fs::metadata(&file).expect("a file").permissions().mode() & 0o777,
         0o600
@@ -287,11 +331,8 @@ fn dashboard_actions_inject_faults_into_the_chat() {
     require(&[Need::AllTests]);
     let workdir = Workdir::new();
     let browser = Browser::start(&workdir);
-    let mut watch = Watch::start(&workdir, &["up", "quickstart", "--watch"], Some("true"));
-    browser.open(&format!(
-        "file://{}",
-        watch.wait_for_stderr("in your browser through ", ";")
-    ));
+    let (watch, file) = Watch::start_with_browser(&workdir, &["up", "quickstart", "--watch"]);
+    browser.open(&format!("file://{}", file.display()));
     let ps = || workdir.run(&["ps"]).stdout;
     browser.wait_for_text("#majority", "All 3 servers");
     browser.wait_for_text("#wires", "/s →");
@@ -545,7 +586,13 @@ fn external_system_is_shown_and_accepts_faults() {
         &["run", "plan.yaml", "--watch", "--no-open", "--keep"],
         Some("true"),
     );
-    browser.open(&watch.address());
+    let forwarded = forward(&watch.address());
+    browser.open(&forwarded);
+    let origin = browser.eval("location.origin + '/'");
+    assert!(
+        forwarded.starts_with(origin.as_str().expect("a text")),
+        "{origin}"
+    );
     browser.wait_for_text("#asked .ok", "✓ ok");
     browser.wait_for_text("#client", "Start a client");
     browser.wait_for_text("#verdict", "");
@@ -575,6 +622,9 @@ fn external_system_is_shown_and_accepts_faults() {
         "the cluster stays"
     );
     workdir.run(&["down"]).expect_code(0);
+
+    scenarios::stop_single_processes(&browser, &workdir);
+    scenarios::show_roles(&browser, &workdir);
     drop(browser);
     assert_no_processes(&workdir);
 }

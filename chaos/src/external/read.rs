@@ -10,6 +10,7 @@ use super::parse::{Item, ParsedChunk};
 use crate::saved::history::{
     self, HistoryError, HistorySink, IntMap, Line, RunHeader, RunRecord, malformed_line, push,
 };
+use crate::saved::record::{Fact, Record, RoleLeader};
 use crate::workload::Outcome;
 use crate::workload::interner::{ValueId, ValueRemapper};
 
@@ -209,11 +210,28 @@ impl HistoryBuilder {
                 history.course.extend_to(hits.at_us);
                 history.hits.push(hits);
             }
+            Some(Line::Record(Record {
+                at_us,
+                fact: Fact::RoleLeader { group, server },
+            })) => {
+                let change = RoleLeader {
+                    at_us,
+                    group,
+                    server,
+                };
+                history.circumstances.role_leaders.push(change);
+            }
             Some(Line::Record(record)) => {
                 history.course.extend_to(record.at_us);
                 history.records.push(record);
             }
-            Some(Line::End { circumstances, .. }) => history.circumstances = *circumstances,
+            Some(Line::End { circumstances, .. }) => {
+                let recorded = std::mem::replace(&mut history.circumstances, *circumstances);
+                history
+                    .circumstances
+                    .role_leaders
+                    .extend(recorded.role_leaders);
+            }
             Some(Line::Messages(messages)) => {
                 history.course.extend_to(messages.at_us);
                 history.messages = Some(messages);

@@ -1,8 +1,10 @@
 //! Parts of the dashboard's browser tests. They share those tests' browsers, which are slow to start.
 
+use std::fs;
+
 use serde_json::{Value, json};
 
-use super::{node_selector, wait_for_command};
+use super::{Watch, node_selector, wait_for_command};
 use crate::support::webdriver::Browser;
 use crate::support::{Workdir, wait_until};
 
@@ -62,6 +64,120 @@ pub fn explain_outages(browser: &Browser, workdir: &Workdir) {
     );
 }
 
+/// Waits until exactly these servers have a star.
+#[track_caller]
+fn wait_for_stars(browser: &Browser, expected: &[&str]) {
+    let stars = "[...document.querySelectorAll('.leads')].map((node) => node.dataset.node).sort()";
+    wait_until(&format!("stars on {expected:?}"), || {
+        (browser.eval(stars) == json!(expected)).then_some(())
+    });
+}
+
+const WITHOUT_CLIENTS: &str = "
+version: 1
+servers: {count: 3, start: {main: sleep 600, side: sleep 600}, ready: {run: 'true'}}
+leader: {run: echo s1}
+";
+
+/// Stops one process each of two servers, in a system without clients, and saves these faults as a plan.
+pub fn stop_single_processes(browser: &Browser, workdir: &Workdir) {
+    workdir.write_file("idle.yaml", WITHOUT_CLIENTS);
+    let mut watch = Watch::start(workdir, &["up", "idle.yaml", "--watch"], None);
+    browser.open(&watch.address());
+    wait_for_stars(browser, &["s1"]);
+    workdir.run(&["kill", "s1/main"]).expect_code(0);
+    workdir.run(&["pause", "s2/main"]).expect_code(0);
+    let banner = browser.wait_for_text("#majority", "s1, s2: partly up");
+    assert!(banner.contains("No majority"), "{banner}");
+    wait_for_stars(browser, &[]);
+
+    assert_eq!(browser.text("#client"), None);
+    browser.wait_for_text("#asked", "Nothing yet");
+    browser.click("#save");
+    browser.wait_for_text("#result[data-state=done]", "add `clients`");
+    wait_until("the download", || {
+        let plan = fs::read_to_string(workdir.path().join("idle-by-hand.yaml"));
+        plan.ok().filter(|plan| plan.contains("s2/main"))
+    });
+    workdir
+        .run(&["validate", "idle-by-hand.yaml"])
+        .expect_code(0);
+    watch.terminate();
+}
+
+const ROLES: &str = "
+version: 1
+roles:
+  meta: {count: 1, start: sleep 600, ready: {run: 'true'}, leader: {run: echo s1}}
+  data:
+    count: 2
+    shard_size: 1
+    start: {main: sleep 600, side: sleep 600}
+    ready: {run: 'true'}
+    leader: {run: 'echo {ip}'}
+load: sleep 0.1
+do: {nap: sleep 0.2}
+";
+
+const ROLE_FAULTS: &str = "
+version: 1
+system: roles.yaml
+traffic: [{at: 0s, for: 3s, load: {clients: 1}}]
+faults:
+  - {at: 200ms, do: {nap: s1}}
+  - {at: 1s, kill: s2/main}
+  - {at: 2s, restart: s2/main}
+";
+
+/// Reads the stars of a system with roles and shards, live and in playback, and the ends of faults that have no heal.
+pub fn show_roles(browser: &Browser, workdir: &Workdir) {
+    workdir.write_file("roles.yaml", ROLES);
+    let mut watch = Watch::start(workdir, &["up", "roles.yaml", "--watch"], None);
+    browser.open(&watch.address());
+    wait_for_stars(browser, &["s1", "s2", "s3"]);
+    assert_eq!(browser.text("#client"), None);
+    workdir.run(&["kill", "s3"]).expect_code(0);
+    wait_for_stars(browser, &["s1", "s2"]);
+    browser.click("#save");
+    wait_for_command(browser, "plan export");
+    watch.terminate();
+
+    workdir.write_file("faults.yaml", ROLE_FAULTS);
+    let output = workdir.run(&["run", "faults.yaml", "--out=roles", "--report=json"]);
+    let result: Value = serde_json::from_str(&output.stdout).expect("JSON");
+    assert!(
+        result["replicas"][2]["led_us"].as_u64() > Some(0),
+        "{result}"
+    );
+    let mut watch = Watch::start(workdir, &["watch", "roles"], None);
+    let session = super::HttpSession::log_in(&watch.address()).expect("a session");
+    let frames = session.send("GET", "frames", &["Host: localhost"], "").body;
+    let frames = frames.lines().filter_map(|line| line.strip_prefix("data:"));
+    let frames = Vec::from_iter(frames.filter_map(|json| serde_json::from_str::<Value>(json).ok()));
+    for row in result["faults"].as_array().expect("faults") {
+        let is_shown = |frame: &&Value| {
+            let mut faults = frame["faults"].as_array().into_iter().flatten();
+            faults.any(|fault| fault[0] == row["fault"])
+        };
+        let last = frames.iter().rfind(is_shown).expect("a frame");
+        let [shown_us, healed_us] =
+            [&last["at_us"], &row["healed_at_us"]].map(|time| time.as_u64().expect("a time"));
+        assert!(shown_us.abs_diff(healed_us) < 200_000, "{shown_us} {row}");
+    }
+    browser.open(&watch.wait_for_stderr("URL for another browser: ", "\n"));
+    browser.click("#play");
+    let seek = |at_us: u64| {
+        browser.eval(&format!(
+            "(time.value = {at_us}, time.dispatchEvent(new Event('input')))"
+        ))
+    };
+    seek(100_000);
+    wait_for_stars(browser, &["s1", "s2", "s3"]);
+    seek(result["faults"][2]["fired_at_us"].as_u64().expect("a time") - 100_000);
+    browser.wait_for_text(&node_selector("s2"), "partly up");
+    wait_for_stars(browser, &["s1", "s3"]);
+}
+
 /// Space starts and stops a paused playback, whichever control was clicked last.
 pub fn play_by_key(browser: &Browser) {
     browser.eval("(speed.value = '0.05')");
@@ -82,6 +198,8 @@ pub fn compare_with_report(browser: &Browser, workdir: &Workdir, damage: &Value)
     browser.eval("(time.value = 1500000, time.dispatchEvent(new Event('input')))");
     browser.wait_for_text("#asked .damaged", "lost");
     browser.wait_for_text("#charts", "acknowledged, then lost");
+    browser.eval("(time.value = 100000, time.dispatchEvent(new Event('input')))");
+    browser.wait_for_text("#asked", "ok · before the run");
 
     browser.open(&format!(
         "file://{}/run/report.html",
@@ -91,6 +209,7 @@ pub fn compare_with_report(browser: &Browser, workdir: &Workdir, damage: &Value)
     let mark_us = browser.eval(mark).as_f64().expect("a time");
     assert!((flag_us - mark_us).abs() < 1_000.0, "{flag_us} {mark_us}");
     browser.wait_for_text("#facts", &format!("{} acknowledged", damage["total"]));
+    browser.wait_for_text("#cards", "p50 latency of writes");
 
     browser.eval(RECORD_LABELS);
     // The first view is around the restart of s1, and the second after it.
@@ -98,6 +217,8 @@ pub fn compare_with_report(browser: &Browser, workdir: &Workdir, damage: &Value)
         let labels = browser.eval(&format!("({LABELS_IN_VIEW})({from_us})"));
         let labels = labels.as_array().expect("a list");
         assert!(labels.contains(&json!("s1")), "{labels:?}");
+        // The probe's write from before the run has no latency, and does not stretch the axis.
+        assert!(!labels.contains(&json!("1 µs")), "{labels:?}");
         assert_eq!(labels.contains(&json!("down")), is_down, "{labels:?}");
     }
 

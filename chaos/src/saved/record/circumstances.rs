@@ -28,7 +28,7 @@ pub struct Circumstances {
     pub recreations: Vec<Recreation>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unmatched_answer: Option<Box<super::UnmatchedAnswer>>,
-    /// In time order.
+    /// In time order. Only older histories store them here; the reader adds each [`super::Fact::RoleLeader`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub role_leaders: Vec<RoleLeader>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -56,6 +56,11 @@ pub enum Fact {
     LastingErrors(LastingErrors),
     StuckClient(StuckClient),
     CommandFailure(CommandFailure),
+    /// The probe of a role or shard named another leader, or none.
+    RoleLeader {
+        group: String,
+        server: Option<String>,
+    },
 }
 
 /// The packets that passed a port fault since the last report, because they used other ports.

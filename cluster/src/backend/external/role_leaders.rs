@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::saved::record::RoleLeader;
+use paxosctl_engine::saved::record::Fact;
 use paxosctl_engine::system::{Command, Group};
 
 use super::exec::Exec;
@@ -104,12 +104,8 @@ impl ExternalBackend {
             );
             if server != *leader {
                 leader.clone_from(&server);
-                let (at_us, group) = (self.now_us(), group.clone());
-                self.circumstances.role_leaders.push(RoleLeader {
-                    at_us,
-                    group,
-                    server,
-                });
+                let group = group.clone();
+                self.report_fact(Fact::RoleLeader { group, server });
             }
         }
         self.role_leaders = tracker;

@@ -99,7 +99,8 @@ impl ServerStatus {
 
     /// `up`, `down`, `paused`, `starting` or `partly up`.
     pub fn state(&self) -> &'static str {
-        match self.processes.iter().any(|one| one.ended.is_some()) {
+        let is_stopped = |process: &ProcessStatus| process.ended.is_some() || process.is_paused;
+        match self.processes.iter().any(is_stopped) {
             _ if !self.is_up() => "down",
             _ if self.paused => "paused",
             true => "partly up",

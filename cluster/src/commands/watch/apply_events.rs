@@ -3,7 +3,8 @@
 use paxosctl_engine::chat::trace::{MessageOutcome, TraceEvent, TraceStep};
 use paxosctl_engine::name::parse_link;
 use paxosctl_engine::saved::history::message_text::message_type;
-use paxosctl_engine::saved::history::{ActionLine, FaultStep, HEAL, Line, Phase};
+use paxosctl_engine::saved::history::{ActionLine, HEAL, Line, Phase, injections};
+use paxosctl_engine::saved::record::Fact;
 use paxosctl_engine::under_test::{Action, NodeChange, clock_offset};
 use paxosctl_engine::workload::{Call, Outcome, Return};
 use paxosctl_faults::host::{ClockRate, HostFault, HostFaultRule};
@@ -61,7 +62,7 @@ impl ViewModel {
             }
             Line::Node { node, what, .. } => self.apply_event(at_us, node, what),
             Line::Died { node, status, .. } => {
-                self.process_exited(node, &[]);
+                self.stop_process(node, "down", &[]);
                 let text = format!("{node} exited unexpectedly ({status})");
                 self.log(at_us, LogEntryKind::Fault, &text);
             }
@@ -79,7 +80,10 @@ impl ViewModel {
                 let outcome = (completion.outcome, completion.error.as_deref());
                 self.complete(at_us, id, outcome, server, || describe_return(completion));
             }
-            Line::Leader { server, .. } => self.set_leader(at_us, server.as_deref()),
+            Line::Leader { server, .. } => self.set_leader(at_us, None, server),
+            Line::Record(record) if let Fact::RoleLeader { group, server } = &record.fact => {
+                self.set_leader(at_us, Some(group), server);
+            }
             Line::Readiness(readiness) => {
                 let server = &readiness.server;
                 self.node(server).state = Some(if readiness.is_ready { "up" } else { "starting" });
@@ -102,16 +106,21 @@ impl ViewModel {
         }
     }
 
-    /// Sets the leader of an external system; `None` if no leader is known.
-    pub fn set_leader(&mut self, at_us: u64, leader: Option<&str>) {
-        let mut changed = false;
-        for node in &mut self.nodes {
-            let leads = leader == Some(&node.name);
-            changed |= std::mem::replace(&mut node.leads, leads) != leads;
-        }
-        if changed {
-            let text = leader.map_or("no leader".into(), |name| format!("{name} is the leader"));
-            self.log(at_us, LogEntryKind::Event, &text);
+    /// Sets the leader of a role or shard, or else of the whole external system; `None` if no leader is known.
+    pub fn set_leader(&mut self, at_us: u64, group: Option<&String>, leader: &Option<String>) {
+        if self
+            .leaders
+            .insert(group.cloned(), leader.clone())
+            .flatten()
+            != *leader
+        {
+            let text = leader.as_ref().map(|name| format!("{name} is the leader"));
+            let of = group.map_or_default(|group| format!(" of {group}"));
+            self.log(
+                at_us,
+                LogEntryKind::Event,
+                &(text.unwrap_or("no leader".into()) + &of),
+            );
         }
     }
 
@@ -236,13 +245,20 @@ impl ViewModel {
         }
         for change in &line.changes {
             match change {
-                NodeChange::Exited { node, .. } => self.process_exited(node, &line.resolved),
-                NodeChange::Paused { node } => self.node(node).state = Some("paused"),
+                NodeChange::Exited { node, .. } => self.stop_process(node, "down", &line.resolved),
+                NodeChange::Paused { node } => self.stop_process(node, "paused", &line.resolved),
                 NodeChange::Resumed { node } | NodeChange::Joined { node, .. } => {
                     self.node(node).state = Some("up");
+                    self.node(node).stopped.remove(node);
                 }
-                NodeChange::Started { node, .. } if self.node(node).state != Some("starting") => {
-                    self.node(node).state = Some("up");
+                NodeChange::Started { node: process, .. } => {
+                    let node = self.node(process);
+                    node.state = node
+                        .state
+                        .filter(|state| *state == "starting")
+                        .or(Some("up"));
+                    node.stopped
+                        .retain(|other| other != process && node.name != *process);
                 }
                 NodeChange::Left { node, .. } => self.node(node).state = None,
                 _ => {}
@@ -253,22 +269,28 @@ impl ViewModel {
             firing => format!("{}/{firing}", line.fault),
         };
         self.faults
-            .retain(|(other, _)| *other != id && line.fault != HEAL);
-        if line.step == FaultStep::Break && line.error.is_none() {
-            self.faults.push((id, truncate(&line.planned, 100)));
+            .retain(|(other, ..)| *other != id && line.fault != HEAL);
+        if let [injection] = &injections(std::slice::from_ref(line))[..]
+            && line.error.is_none()
+        {
+            let reported_us = self.heals_us.get(&(line.fault.clone(), line.firing));
+            let healed_us = reported_us.copied().or(injection.healed_us());
+            self.faults
+                .push((id, truncate(&line.planned, 100), healed_us));
         }
         self.log(at_us, LogEntryKind::Fault, &describe_action(line));
     }
 
-    /// Records a process exit. A server with several processes is only partly down, unless the whole server is in
-    /// `targeted`.
-    fn process_exited(&mut self, process: &str, targeted: &[String]) {
+    /// Records that a process exited or was paused. Its server takes on `state` only if the process is all of it, or the
+    /// whole server is in `targeted`.
+    fn stop_process(&mut self, process: &str, state: &'static str, targeted: &[String]) {
         let node = self.node(process);
-        let is_whole = node.name == process || targeted.contains(&node.name);
-        node.state = node
-            .state
-            .map(|_| if is_whole { "down" } else { "partly up" });
-        node.leads &= !is_whole;
+        node.leads &= state != "down";
+        if node.name == process || targeted.contains(&node.name) {
+            node.state = node.state.and(Some(state));
+        }
+        node.stopped
+            .extend((node.name != process).then(|| process.to_owned()));
     }
 }
 

@@ -13,6 +13,8 @@
 //! | external system, run | packets; in playback only those that a fault affected | not shown |
 //! | Maelstrom nodes, run | in playback, each message | not shown |
 
+use std::collections::BTreeSet;
+
 use paxosctl_engine::report::explain_violation;
 use paxosctl_engine::saved::result::{OperationRow, RunResult, Verdict};
 use paxosctl_engine::system::System;
@@ -34,6 +36,8 @@ pub struct PageInfo {
     pub is_live: bool,
     /// Empty unless a live cluster accepts faults.
     pub menu: Vec<MenuItem>,
+    /// Whether the live cluster has a client that the page can start.
+    pub offers_client: bool,
     /// Caveats that the user needs to interpret the page.
     pub notices: Vec<String>,
     /// For a checked run: the verdict as displayed, and the verdict that it counts as.
@@ -116,6 +120,9 @@ impl PageInfo {
     }
 }
 
+/// A fault's ID and description, such as `f1` and `kill leader`, and the time of its end if that is known in advance.
+pub type ActiveFault = (String, String, Option<u64>);
+
 /// The cluster state at one instant, and the activity since the previous frame.
 #[derive(Debug, Serialize)]
 pub struct Frame<'a> {
@@ -124,8 +131,7 @@ pub struct Frame<'a> {
     /// Only links with an active fault.
     pub links: Vec<LinkView<'a>>,
     pub majority: QuorumView<'a>,
-    /// Active faults as ID and description: `f1`, `kill leader`.
-    pub faults: &'a [(String, String)],
+    pub faults: &'a [ActiveFault],
     /// Whether the dashboard's own client is running.
     pub has_client: bool,
     #[serde(flatten)]
@@ -165,7 +171,10 @@ pub struct NodeView {
     pub kind: Role,
     /// The state as `ps` prints it. `None` while the node is not in the cluster.
     pub state: Option<&'static str>,
-    /// Whether the node considers itself the leader.
+    /// For a server with several processes, those that are down or paused.
+    #[serde(skip)]
+    pub stopped: BTreeSet<String>,
+    /// Whether the node considers itself the leader, or a probe names it.
     pub leads: bool,
     /// Whether the node is barred from voting.
     pub is_barred: bool,

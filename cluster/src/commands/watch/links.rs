@@ -65,8 +65,7 @@ impl LinkView<'_> {
 /// other. Ties go to the leader's group.
 pub fn majority<'a>(nodes: &[&'a NodeView], links: &[LinkView]) -> QuorumView<'a> {
     let servers = || nodes.iter().filter(|node| node.kind == Role::Server);
-    let runs = |node: &&&NodeView| matches!(node.state, Some("up" | "partly up"));
-    let voters = || servers().filter(runs).filter(|node| !node.is_barred);
+    let voters = || servers().filter(|node| node.state == Some("up") && !node.is_barred);
     let is_cut = |ends: [&str; 2]| {
         let between = |link: &LinkView| ends.contains(&link.from) && ends.contains(&link.to);
         links.iter().any(|link| link.loss >= 1.0 && between(link))

@@ -119,6 +119,10 @@ impl LiveCluster {
             about.system =
                 (self.system.description()).map(|description| sanitize(&description.name));
             about.has_roles = has_roles(&self.system);
+            about.offers_client = self
+                .system
+                .description()
+                .is_none_or(|system| !system.client.0.is_empty());
             (about.is_live, about.menu) = (true, menu);
         });
         // The clients of a preceding run have left.
@@ -143,7 +147,7 @@ impl LiveCluster {
         }
         *lock(&dashboard.control) = None;
         lock(&dashboard.frames).update_about(|about| {
-            (about.is_live, about.menu) = (false, Vec::new());
+            (about.is_live, about.offers_client, about.menu) = (false, false, Vec::new());
             about.notices = vec!["The cluster was stopped.".into()];
         });
         note(&format!("the cluster `{}` was stopped", self.name));
@@ -182,7 +186,7 @@ impl LiveCluster {
         self.displayed_records = records.len();
         let faults = in_force.iter();
         view.faults = (faults.clone())
-            .map(|fault| (fault.id.to_string(), sanitize(&fault.description)))
+            .map(|fault| (fault.id.to_string(), sanitize(&fault.description), None))
             .collect();
         view.rules = (faults.clone())
             .flat_map(|fault| fault.link_rules.clone())

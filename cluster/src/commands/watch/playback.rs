@@ -86,11 +86,11 @@ impl Playback {
         let violated = (result.clone()).filter(|result| result.violations().next().is_some());
         let timeline = violated.and_then(|result| with_history(dir, result).ok()?.timeline);
         let mut view = ViewModel::default();
-        view.damage = Arc::new(
-            timeline
-                .map(|timeline| timeline.damaged_operations())
-                .unwrap_or_default(),
-        );
+        view.damage = Arc::new(timeline.map_or_default(|timeline| timeline.damaged_operations()));
+        let rows = result.iter().flat_map(|result| &result.faults);
+        let heals =
+            rows.filter_map(|row| Some(((row.fault.clone(), row.firing), row.healed_at_us?)));
+        view.heals_us = Arc::new(heals.collect());
         let chapters = playback.build_frames(view, &mut buffer);
         let chapters = chapters.map_err(read_error)?;
         buffer.update_about(|about| {

@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use paxosctl_engine::external::check::is_error_response;
 use paxosctl_engine::name::server_of;
-use paxosctl_engine::report::OperationKey;
+use paxosctl_engine::report::{OperationKey, response_time};
 use paxosctl_engine::workload::{OpKind, Outcome};
 use paxosctl_faults::link::Rule;
-use paxosctl_text::{message, sanitize, time, truncate};
+use paxosctl_text::{message, sanitize, truncate};
 
 use super::frame::{
-    Frame, FrameActivity, LinkTraffic, LogEntry, LogEntryKind, NodeView, OperationView, Role,
+    ActiveFault, Frame, FrameActivity, LinkTraffic, LogEntry, LogEntryKind, NodeView,
+    OperationView, Role,
 };
 use super::links::{links, majority};
 
@@ -33,7 +34,11 @@ pub type OperationId = (u64, u64);
 pub struct ViewModel {
     pub nodes: Vec<NodeView>,
     pub rules: Vec<Rule>,
-    pub faults: Vec<(String, String)>,
+    pub faults: Vec<ActiveFault>,
+    /// In playback, the time at which the report has each injection healed, by fault and firing.
+    pub heals_us: Arc<BTreeMap<(String, u32), u64>>,
+    /// The leaders of an external system, by role or shard. `None` stands for the whole system.
+    pub leaders: BTreeMap<Option<String>, Option<String>>,
     pub has_client: bool,
     /// Whether each frame is a single step, described in full.
     pub is_stepping: bool,
@@ -78,6 +83,7 @@ impl ViewModel {
         let node = self.node(name);
         (node.kind, node.state) = (kind, Some(state));
         node.leads &= state != "down";
+        node.stopped.clear();
         node
     }
 
@@ -200,7 +206,7 @@ impl ViewModel {
         self.activity.lost += u64::from(damage == Some(LOST));
         if outcome == Outcome::Ok || is_refusal {
             self.activity.ok += 1;
-            self.latencies_us.push(took_us);
+            self.latencies_us.extend((at_us > 0).then_some(took_us));
         } else {
             self.activity.not_ok += 1;
         }
@@ -214,11 +220,8 @@ impl ViewModel {
             }
         }
         if let Some(text) = pending.text {
-            let describe = format!(
-                "{} · {}",
-                truncate(&describe(), MAX_OP_CHARS / 3),
-                time(took_us)
-            );
+            let answer = truncate(&describe(), MAX_OP_CHARS / 3);
+            let describe = format!("{answer} · {}", response_time(pending.at_us, at_us));
             let listed = self.list_op(at_us, id, &key.2, &text, Some((outcome, describe)));
             (listed.is_refusal, listed.damage) = (is_refusal, damage);
         }
@@ -288,16 +291,22 @@ impl ViewModel {
         let latency_us = (latencies_us.iter().max().copied())
             .map(|longest| (*latencies_us.select_nth_unstable(middle).1, longest));
         self.listed.fill(0);
-        // A server that is paused or silent cannot report that it was superseded.
-        let is_up = |node: &NodeView| node.state == Some("up");
-        if self.nodes.iter().any(|node| node.leads && is_up(node)) {
-            for node in &mut self.nodes {
-                node.leads &= is_up(node);
-            }
-        }
         let activity = std::mem::take(&mut self.activity);
-        let nodes = self.nodes.iter().filter(|node| node.state.is_some());
-        let nodes: Vec<&NodeView> = nodes.collect();
+        let mut nodes = self.nodes.clone();
+        nodes.retain(|node| node.state.is_some());
+        for node in &mut nodes {
+            if node.state == Some("up") && !node.stopped.is_empty() {
+                node.state = Some("partly up");
+            }
+            node.leads |= self
+                .leaders
+                .values()
+                .flatten()
+                .any(|leader| *leader == node.name);
+            // A server whose process is gone, paused or silent does not lead, whatever was last reported.
+            node.leads &= matches!(node.state, Some("up" | "starting"));
+        }
+        let nodes = Vec::from_iter(&nodes);
         let links = links(&nodes, &self.rules);
         let frame = Frame {
             at_us: self.at_us,
@@ -309,7 +318,10 @@ impl ViewModel {
             news: &activity,
             latency_us,
         };
-        serde_json::to_string(&frame).expect("a frame is JSON")
+        let json = serde_json::to_string(&frame).expect("a frame is JSON");
+        self.faults
+            .retain(|(.., healed_us)| healed_us.is_none_or(|healed_us| healed_us > self.at_us));
+        json
     }
 }
 
@@ -391,16 +403,49 @@ mod tests {
         );
     }
 
+    /// Applies the injection of a fault at time 0, which takes until `done_us`.
+    fn inject(view: &mut ViewModel, done_us: u64, action: Value, change: Value) {
+        let line = json!({
+            "type": "action", "at_us": 0, "done_us": done_us, "fault": "f1", "firing": 1, "step": "break",
+            "planned": "", "resolved": [change["node"]], "action": action, "changes": [change], "error": null,
+        });
+        view.apply_line(0, &serde_json::from_value(line).expect("a line"));
+    }
+
     #[test]
-    fn a_paused_leader_loses_its_star_to_its_successor() {
+    fn each_group_has_a_star_unless_its_leader_is_stopped() {
         let mut view = ViewModel::default();
-        view.set_node("s1", Role::Server, "paused").leads = true;
-        assert_eq!(frame(&mut view)["nodes"][0]["leads"], true);
-        view.set_node("s2", Role::Server, "up").leads = true;
-        let frame = frame(&mut view);
-        assert_eq!(
-            [0, 1].map(|index| &frame["nodes"][index]["leads"]),
-            [false, true]
+        for (server, state) in [("s1", "up"), ("s2", "up"), ("s3", "paused")] {
+            view.set_node(server, Role::Server, state);
+            view.set_leader(0, Some(&format!("of {server}")), &Some(server.into()));
+        }
+        let stars = |frame: &Value| [0, 1, 2].map(|index| frame["nodes"][index]["leads"] == true);
+        assert_eq!(stars(&frame(&mut view)), [true, true, false]);
+
+        let pause = json!({"pause": {"nodes": ["s1/main"]}});
+        inject(
+            &mut view,
+            0,
+            pause,
+            json!({"change": "paused", "node": "s1/main"}),
         );
+        let frame = frame(&mut view);
+        assert_eq!(stars(&frame), [false, true, false]);
+        assert_eq!(frame["nodes"][0]["state"], "partly up");
+        assert_eq!(frame["majority"]["together"], json!(["s2"]));
+    }
+
+    #[test]
+    fn an_operator_action_ends_with_its_command() {
+        let mut view = ViewModel::default();
+        let step = json!({"step": {"nodes": ["s1"], "step": "compact"}});
+        inject(
+            &mut view,
+            20,
+            step,
+            json!({"change": "stepped", "node": "s1", "printed": ""}),
+        );
+        let is_shown = [10, 20, 30].map(|at_us| view.take_frame(at_us).contains("f1"));
+        assert_eq!(is_shown, [true, true, false]);
     }
 }

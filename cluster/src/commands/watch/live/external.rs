@@ -77,7 +77,10 @@ impl ClusterSource for ExternalSource {
             }
             view.set_node(name, Role::Server, state);
         }
-        view.set_leader(dashboard.now_us(), status.external.status.leader.as_deref());
+        view.set_leader(dashboard.now_us(), None, &status.external.status.leader);
+        for (group, leader) in &status.external.role_leaders {
+            view.set_leader(dashboard.now_us(), Some(group), leader);
+        }
         drop(view);
         match fetch_feed(&mut supervisor, self.next, self.client.take()) {
             Ok(feed) => {

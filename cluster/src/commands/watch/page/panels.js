@@ -16,10 +16,12 @@ function showAbout() {
   fill(byId("notices"), ...about.notices.map((notice) => element("p", {}, notice)));
   byId("asked").firstElementChild.textContent = isChat() ? "Chat" : "Client operations";
   byId("tools").hidden = about.menu.length === 0;
+  byId("client").hidden = !about.offers_client;
   byId("say").hidden = about.menu.length === 0 || !isChat();
   byId("speed").hidden = about.chapters.length === 0;
   const sample = (kind, words) => element("span", {}, element("i", { class: kind }), words);
-  fill(byId("legend"), element("span", {}, "★ leader"), ...(about.has_roles ? [] : [sample("island", "majority")]),
+  fill(byId("legend"), element("span", {}, about.has_roles ? "★ leader, where a probe names one" : "★ leader"),
+    ...(about.has_roles ? [] : [sample("island", "majority")]),
     ...(isChat()
       ? [sample("chosen", "chosen slot"), sample("accepted", "accepted slot"), sample("beat", "heartbeat")]
       : [sample("beat", "packets")]));
@@ -27,7 +29,7 @@ function showAbout() {
 
 // Why servers are no voters: `s1, s2: down`.
 function absences(frame) {
-  const reasonOf = (node) => !["up", "partly up"].includes(node.state) ? node.state : node.is_barred ? "non-voting" : "";
+  const reasonOf = (node) => node.state !== "up" ? node.state : node.is_barred ? "non-voting" : "";
   return [...Map.groupBy(serversOf(frame).filter(reasonOf), reasonOf)]
     .map(([reason, nodes]) => ({ count: nodes.length, text: ` ${nodes.map((node) => node.name).join(", ")}: ${reason}.` }));
 }
@@ -77,7 +79,7 @@ function showFeeds(at) {
     if (damage) [outcome, said] = ["damaged", `${{ l: "lost", s: "stale", d: "duplicated", x: "violation" }[damage]} (${said})`];
     return element("li", { class: outcome }, element("b", {}, client), element("span", {}, words),
       element("small", {}, `${{ ok: "✓", fail: "✕", damaged: "✕", refused: "–", unknown: "?", open: "…" }[outcome]} ${said}`));
-  }), about.menu.length > 0 && !isChat() ? "No traffic. Click “Start a client”." : "Nothing yet.");
+  }), about.offers_client && !isChat() ? "No traffic. Click “Start a client”." : "Nothing yet.");
   feed("events", lastOf("notes", at, LISTED).map(({ at_us, kind, text }) => element("li", { class: kind },
     element("time", {}, `${(at_us / 1e6).toFixed(1)} s`), element("span", {}, kind === "command" ? `$ ${text}` : text))),
   "Nothing yet.");
