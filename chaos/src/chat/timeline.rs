@@ -26,6 +26,8 @@ pub fn timeline(context: &ChatContext, result: &RunResult) -> Timeline {
         lanes,
         bands: bands(result),
         majority_starting: Vec::new(),
+        majority_uncertain: Vec::new(),
+        probe: None,
         no_majority: clamp_spans(context.connectivity.surely_no_majority(), history.end_us),
         chosen: (history.servers.iter())
             .map(|server| chosen_steps(server, history.end_us))

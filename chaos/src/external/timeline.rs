@@ -8,7 +8,7 @@ use paxosctl_judge::workloads::{NEVER, OpKind, Operation};
 use paxosctl_text::sanitize;
 
 use super::check::Context;
-use crate::plan::TrafficAction;
+use crate::plan::{TrafficAction, probe};
 use crate::report::Timeline;
 use crate::report::timeline::{
     Connection, Lane, LaneKind, LeaderTerm, MAX_TEXTS, OpColumns, OpOutcome, OpRows, TimelineOp,
@@ -34,6 +34,8 @@ pub fn timeline(context: &Context, result: &RunResult) -> Timeline {
         bands: bands(result),
         no_majority: clamp_spans(context.connectivity.surely_no_majority(), history.end_us),
         majority_starting: clamp_spans(context.connectivity.majority_starting(), history.end_us),
+        majority_uncertain: clamp_spans(context.connectivity.majority_uncertain(), history.end_us),
+        probe: Some(probe::client_name(context.plan)),
         chosen: Vec::new(),
         marks: marks(result, history.end_us),
         resources: history.circumstances.resources.clone(),

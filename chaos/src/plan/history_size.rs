@@ -1,7 +1,8 @@
 //! Warns of loads whose history would not fit into memory.
 
+use paxosctl_text::grouped;
+
 use super::{Lint, Plan, TrafficAction};
-use crate::units::format_bytes;
 use crate::workload::{ELEMENTS_READ_PER_OPERATION, Model, OpKind, OpMix, THIN_READS_ABOVE};
 
 /// A history of this size needs several GiB of memory.
@@ -43,7 +44,7 @@ pub(super) fn lint(plan: &Plan) -> Option<Lint> {
         line = line.or(Some((traffic.line, load)));
     }
     let mib = (history_bytes + full_reads * stored_bytes / 2.0) / f64::from(1 << 20);
-    let size = format_bytes((mib / 1024.0).round() as u64 * (1 << 30));
+    let size = grouped((mib / 1024.0).round() as u64);
     let more: &[&str] = if has_bytes {
         &["for", "bytes"]
     } else {
@@ -51,7 +52,7 @@ pub(super) fn lint(plan: &Plan) -> Option<Lint> {
     };
     line.filter(|_| mib > MAX_HISTORY_MIB).map(|(line, load)| Lint {
         line,
-        message: format!("the history will hold about {size} of values, and checking it needs more memory than that"),
+        message: format!("the history will hold about {size} GiB of values, and checking it needs more memory than that"),
         help: if has_read_mix {
             format!("each read returns a whole collection: remove `mix`, or {}", load.advice(more))
         } else {
@@ -78,7 +79,9 @@ mod tests {
                 "version: 1\nsystem: redis\ncluster: {{servers: 3}}\nworkload: set\ntraffic: [{load}]"
             );
             let plan = crate::plan::parse("plan.yaml".as_ref(), &text).expect("a plan");
-            lint(&plan).expect("a warning").help
+            let warning = lint(&plan).expect("a warning");
+            assert!(warning.message.contains(" GiB of"), "{}", warning.message);
+            warning.help
         };
         assert_eq!(help(""), "lower `rate` or `for`");
         assert_eq!(help(", bytes: 100"), "lower `rate`, `for` or `bytes`");

@@ -43,10 +43,10 @@ pub(crate) fn facts(result: &RunResult) -> Vec<String> {
     facts
 }
 
-/// `541 acknowledged`. A violation's total includes the probe's writes, so a run that did not pass names them too.
+/// `541 acknowledged`. The checks count the probe's writes, so the total includes and names them.
 fn acknowledged(result: &RunResult) -> String {
     let (acked, by_probe) = (result.traffic.acked, result.traffic.probe_acked);
-    if by_probe == 0 || result.verdict == Verdict::Pass {
+    if by_probe == 0 {
         return format!("{acked} acknowledged");
     }
     let total = acked + by_probe;
@@ -226,7 +226,7 @@ pub(crate) fn traffic(result: &RunResult) -> Vec<String> {
         sent.push_str(&format!(" · reads {}", traffic.reads));
     }
     if traffic.probe_acked > 0 {
-        sent.push_str(&format!(" · probe writes {}", traffic.probe_acked));
+        sent.push_str(&format!(" · probe writes acked {}", traffic.probe_acked));
     }
     let mut lines = vec![sent];
     if let Some(latency) = &traffic.latency {

@@ -33,6 +33,10 @@ pub struct Timeline {
     /// Periods in which a quorum was running, but not yet ready.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) majority_starting: Vec<(u64, u64)>,
+    /// Periods in which a quorum depended on partly up servers.
+    pub(crate) majority_uncertain: Vec<(u64, u64)>,
+    /// The name of the probe's lane, if the traffic summary omits its operations.
+    pub(crate) probe: Option<String>,
     pub(crate) operations: OpColumns,
     /// The chosen index of each server, in the plan's order.
     pub(crate) chosen: Vec<StepSeries>,
@@ -75,6 +79,8 @@ pub(crate) struct Lane {
     /// Periods in which a restarted server was not yet ready.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub starting: Vec<(u64, u64)>,
+    /// Periods in which a server was partly up, by cause: `s2/redis down`.
+    pub stopped: BTreeMap<String, Vec<(u64, u64)>>,
     /// Time and status of each unexpected exit.
     pub deaths: Vec<(u64, String)>,
     pub leads: Vec<LeaderTerm>,
@@ -228,13 +234,10 @@ impl Lane {
         deaths: &[Death],
         end_us: u64,
     ) -> Lane {
-        let spans = |all: &BTreeMap<String, Vec<FaultSpan>>| -> Vec<(u64, u64)> {
-            let of_node = all.get(name).map_or(&[][..], Vec::as_slice);
-            clamp_spans(
-                of_node.iter().map(|s| (s.from_us, s.to_us)).collect(),
-                end_us,
-            )
+        let clamp = |spans: &Vec<FaultSpan>| {
+            clamp_spans(spans.iter().map(|s| (s.from_us, s.to_us)).collect(), end_us)
         };
+        let spans = |all: &BTreeMap<String, Vec<FaultSpan>>| all.get(name).map_or_default(clamp);
         let mut up = Vec::new();
         let mut from_us = began_us;
         for (down_us, up_us) in spans(&lifetimes.down) {
@@ -255,6 +258,11 @@ impl Lane {
             up,
             paused: spans(&lifetimes.paused),
             starting: spans(&lifetimes.starting),
+            stopped: (lifetimes.stopped_processes(name))
+                .map(|(process, state, spans)| {
+                    (format!("{} {state}", sanitize(process)), clamp(spans))
+                })
+                .collect(),
             deaths: deaths
                 .map(|death| (death.at_us, truncate(&death.status, 200)))
                 .collect(),

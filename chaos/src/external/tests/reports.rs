@@ -57,6 +57,30 @@ fn errors_are_listed_per_client() {
 }
 
 #[test]
+fn the_headline_of_a_pass_counts_the_probe_as_the_checks_do() {
+    let script = "ann 10..20 add 1\nprobe 30..40 add 2\nfinal 100\nbob 110..120 read [1,2]";
+    let (result, timeline) = reported(&synthetic_run(Model::Set, Claim::Durable, script));
+    assert_eq!(result.verdict, crate::saved::result::Verdict::Pass);
+    let text = result.markdown();
+    for total in ["2 acknowledged (1 of the probe)", "2 acknowledged writes"] {
+        assert!(text.contains(total), "{text}");
+    }
+    assert_eq!(timeline.probe.as_deref(), Some("probe"));
+}
+
+#[test]
+fn the_timeline_shows_partly_up_servers() {
+    let history = "kill s1/main 1000..3000; kill s2/main 2000..4000; ann@s3 5000 write";
+    let (_, timeline) = reported(&super::outages::run_of(history));
+    assert_eq!(
+        timeline.lanes[0].stopped["s1/main down"],
+        [(1_000_000, 3_000_001)]
+    );
+    assert_eq!(timeline.majority_uncertain, [(2_000_000, 3_000_001)]);
+    assert_eq!(timeline.no_majority, []);
+}
+
+#[test]
 fn a_refused_lock_is_no_error() {
     let script = "ann 10..20 acquire k0\nbob 30..40! acquire k0\ncy 50..60? acquire k0\nfinal 100";
     let (result, _) = reported(&synthetic_run(Model::Mutex, Claim::Linearizable, script));

@@ -208,6 +208,22 @@ impl Connectivity {
 
     /// Sorted, disjoint spans in which every possible quorum includes a restarted server that is not yet ready.
     pub(crate) fn majority_starting(&self) -> Vec<(u64, u64)> {
+        // A server is not ready either while it is being stopped or started, which takes a while after a power loss.
+        self.majority_needs(|name, at_us| {
+            self.processes.maybe_out(name, at_us) || self.lifetimes.was_starting(name, at_us + 1)
+        })
+    }
+
+    /// Sorted, disjoint spans in which every possible quorum includes a server with a process that is down or paused.
+    pub(crate) fn majority_uncertain(&self) -> Vec<(u64, u64)> {
+        self.majority_needs(|name, at_us| {
+            let mut stopped = self.lifetimes.stopped_processes(name);
+            stopped.any(|(process, ..)| self.processes.maybe_out(process, at_us))
+        })
+    }
+
+    /// Sorted, disjoint spans in which every possible quorum includes a server that satisfies `predicate` at that time.
+    fn majority_needs(&self, predicate: impl Fn(&str, u64) -> bool) -> Vec<(u64, u64)> {
         let starting = &self.lifetimes.starting;
         let ends = starting
             .values()
@@ -216,12 +232,8 @@ impl Connectivity {
         let times: BTreeSet<u64> = ends.chain(self.change_times.iter().copied()).collect();
         let mut spans = Vec::new();
         for (&from_us, &to_us) in times.iter().zip(times.iter().skip(1)) {
-            // A server is not ready either while it is being stopped or started, which takes a while after a power loss.
-            let is_starting = |name: &str| {
-                self.processes.maybe_out(name, from_us)
-                    || self.lifetimes.was_starting(name, from_us + 1)
-            };
-            if self.lacks_majority(from_us, is_starting) && !self.lacks_majority(from_us, |_| false)
+            if self.lacks_majority(from_us, |name| predicate(name, from_us))
+                && !self.lacks_majority(from_us, |_| false)
             {
                 push_span(&mut spans, from_us, to_us);
             }

@@ -92,7 +92,7 @@ impl Injection<'_> {
     }
 
     /// The nodes that the fault took down or paused. Empty if it installed rules or ran a command, which outlast those states.
-    pub(crate) fn held_nodes(&self) -> Vec<&str> {
+    pub fn held_nodes(&self) -> Vec<&str> {
         let mut nodes = Vec::new();
         for line in &self.breaks {
             if matches!(

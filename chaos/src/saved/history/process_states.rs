@@ -162,6 +162,19 @@ impl ProcessStates {
         &spans[spans.partition_point(|span| span.to_us < at_us)..]
     }
 
+    /// The single processes of a server that were ever `down` or `paused`, each with that state and its spans.
+    pub(crate) fn stopped_processes(
+        &self,
+        server: &str,
+    ) -> impl Iterator<Item = (&String, &str, &Vec<FaultSpan>)> {
+        let down = self.down.iter().map(|(name, spans)| (name, "down", spans));
+        let paused = self
+            .paused
+            .iter()
+            .map(|(name, spans)| (name, "paused", spans));
+        (down.chain(paused)).filter(move |(name, ..)| *name != server && server_of(name) == server)
+    }
+
     /// State of the process at the end of the history.
     pub fn at_end(&self, node: &str) -> ProcessState {
         let open = |spans: &BTreeMap<String, Vec<FaultSpan>>| {

@@ -2,8 +2,8 @@
 // Those without an answer have a strip of their own above.
 
 const STRIP = 22;
-// The number of points in view, by the name of their colour.
-let pointCounts = {};
+// The number of points in view, by the name of their colour: all, and those of the probe.
+let pointCounts = {}, probeCounts = {};
 const latencyRange = operations && rangeOfLatency();
 
 function rangeOfLatency() {
@@ -42,7 +42,7 @@ function drawLatency(context, height) {
   if (stripHeight() > 0) label(context, operations.rows ? "not ok" : "no response", STRIP / 2);
   const [from, to] = inView();
   const counts = [0, 0, 0];
-  pointCounts = {};
+  [pointCounts, probeCounts] = [{}, {}];
   clipped(context, height, () => {
     drawGap(context, height);
     for (const fate of [OK, UNKNOWN, FAILED]) counts[fate] = drawPoints(context, height, from, to, fate);
@@ -66,6 +66,7 @@ function drawPoints(context, height, from, to, fate, damage) {
   for (let place = from; place < to; place++) {
     if (operations.fate[place] !== fate || damageOf(place) !== damage) continue;
     count++;
+    if (lanes[operations.by[place]].node === timeline.probe) probeCounts[name] = (probeCounts[name] ?? 0) + 1;
     const x = xOf(operations.said[place]), y = yOfOperation(place, height);
     const cell = Math.floor(y) * columns + Math.floor(x);
     if (drawn[cell] >= 4) continue;
@@ -138,7 +139,7 @@ function addLatency() {
         : ["ok", "unknown (no response, may be stored)", "failed (no response, not stored)"];
       return [...damageKinds.map((kind) => DAMAGE[kind]), ...FATES.map((fate, place) => [fate, meanings[place]])]
         .filter(([name]) => name === "ok" || pointCounts[name] > 0)
-        .map(([name, meaning]) => key(`${whole(pointCounts[name])} ${meaning}`, colours[name]));
+        .map(([name, meaning]) => key(`${whole(pointCounts[name])} ${meaning}${probeCounts[name] ? `, ${whole(probeCounts[name])} of the probe` : ""}`, colours[name]));
     },
   });
 }

@@ -42,6 +42,10 @@ function drawNodes(context, height) {
         pauses++;
         drawWaiting(context, from, to, middle, tall, "paused", colours.pause);
       }
+      // A partly up server may still lead, so the upper half of its lane stays visible.
+      for (const [cause, spans] of Object.entries(lane.stopped)) {
+        for (const [from, to] of spans) drawWaiting(context, from, to, middle + 6, 22, cause, colours.doubt);
+      }
       for (const [at] of lane.deaths) cross(context, xOf(at), middle);
       if (isServer && membersChange) drawMember(context, lane, middle + 16);
     });
@@ -54,6 +58,7 @@ function drawMajority(context, height) {
   clipped(context, height, () => {
     bar(context, full.from, full.to, MAJORITY / 2, 3, colours.good, 0.7);
     for (const span of timeline.majority_starting ?? []) drawOutage(context, span, "not ready", colours.doubt);
+    for (const span of timeline.majority_uncertain) drawOutage(context, span, "uncertain", colours.doubt);
     for (const span of timeline.no_majority) drawOutage(context, span, "no majority", colours.bad);
   });
 }
@@ -139,7 +144,8 @@ function drawLead(context, lane, lead, middle, colour) {
     context.lineWidth = 1;
     context.strokeRect(known, middle - 7.5, end - known, 15);
   }
-  const paused = lane.paused.find(([from, to]) => to > lead.from_us && from < lead.to_us);
+  const paused = [lane.paused, ...Object.values(lane.stopped)].flat().sort(([one], [other]) => one - other)
+    .find(([from, to]) => to > Math.max(view.from, lead.from_us) && from < lead.to_us);
   const from = Math.max(x, GUTTER), room = Math.min(known, paused ? xOf(paused[0]) : known, right()) - from - 10;
   const text = room > 130 && lead.ballot ? `leader, ballot ${lead.ballot}` : "leader";
   if (room > context.measureText(text).width) {
@@ -157,7 +163,7 @@ function drawWaiting(context, from, to, middle, tall, text, colour) {
   context.strokeStyle = colour;
   context.lineWidth = 1;
   context.strokeRect(x + 0.5, middle - height / 2 + 0.5, width - 1, height - 1);
-  if (widthInView(x, x + width) > 60) {
+  if (widthInView(x, x + width) > context.measureText(text).width + 12) {
     const left = Math.max(x, GUTTER) + 6;
     context.fillStyle = colours.panel;
     context.fillRect(left - 3, middle - 6, context.measureText(text).width + 6, 12);
@@ -201,6 +207,7 @@ const holds = ([from, to], at) => from <= at && at < to;
 function tipOfNodes(x, y) {
   const at = timeAt(x);
   if (y < MAJORITY && showsMajority()) {
+    if (timeline.majority_uncertain.some((span) => holds(span, at))) return ["a majority depends on partly up servers"];
     if (timeline.majority_starting?.some((span) => holds(span, at))) return ["a majority needs a server that is starting or stopping"];
     const without = timeline.no_majority.find((span) => holds(span, at));
     return without
@@ -215,11 +222,14 @@ function tipOfNodes(x, y) {
   if (death) lines.push(`exited unexpectedly at ${moment(death[0])}: ${death[1]}`);
   const up = lane.up.find((span) => holds(span, at)), paused = lane.paused.find((span) => holds(span, at));
   const starting = lane.starting?.find((span) => holds(span, at));
+  const causes = Object.keys(lane.stopped).filter((cause) => lane.stopped[cause].some((span) => holds(span, at)));
   if (!up) {
     const again = lane.up.find(([from]) => from > at);
     lines.push(again ? `down, restarted at ${moment(again[0])}` : "down");
   } else if (paused) {
     lines.push(`paused from ${moment(paused[0])} for ${time(paused[1] - paused[0])}`);
+  } else if (causes.length > 0) {
+    lines.push(...causes);
   } else if (starting) {
     const [from, to] = starting;
     lines.push(`starting since ${moment(from)}${to < full.to ? `, ready after ${time(to - from)}` : ", never ready"}`);

@@ -12,6 +12,9 @@ function element(name, attributes, ...children) {
   return made;
 }
 
+// A browser would break `s3->s1` after its hyphen.
+const unbrokenLinks = (text) => text.split(/([^\s,]{1,20}->[^\s,]{1,20})/).map((part, place) => place % 2 ? element("span", { class: "unbroken" }, part) : part);
+
 function showTip(event, lines) {
   tip.hidden = !lines;
   if (!lines) return;

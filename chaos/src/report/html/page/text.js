@@ -32,7 +32,7 @@ function cards() {
   // Acknowledgements are good news only in a run that kept its guarantees.
   const isClean = data.verdict === "pass" && data.damage.length === 0 && acked + refused === sent;
   if (sent > 0) shown.push([whole(acked), `of ${whole(sent)} ${data.writes} acknowledged`, isClean ? "good" : ""]);
-  if (probe_acked > 0) shown.push([`+ ${whole(probe_acked)}`, "acknowledged writes of the probe"]);
+  if (probe_acked > 0) shown.push([`+ ${whole(probe_acked)}`, `acknowledged ${probe_acked === 1 ? "write" : "writes"} of the probe`]);
   if (refused > 0) shown.push([whole(refused), "refused, as the workload intends"]);
   if (failed > refused) shown.push([whole(failed - refused), "failed"]);
   if (unknown > 0) shown.push([whole(unknown), "unknown outcome", "doubt"]);
@@ -78,9 +78,6 @@ function showPlan() {
   byId("plan-text").hidden = false;
   byId("plan-text").querySelector("ol").append(...data.plan_lines.map((line) => element("li", {}, line)));
 }
-
-// A browser would break `s3->s1` after its hyphen.
-const unbrokenLinks = (text) => text.split(/([^\s,]{1,20}->[^\s,]{1,20})/).map((part, place) => place % 2 ? element("span", { class: "unbroken" }, part) : part);
 
 function showTables() {
   const section = (sheet) => {
