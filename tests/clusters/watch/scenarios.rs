@@ -88,7 +88,20 @@ pub fn stop_single_processes(browser: &Browser, workdir: &Workdir) {
     workdir.run(&["kill", "s1/main"]).expect_code(0);
     workdir.run(&["pause", "s2/main"]).expect_code(0);
     let banner = browser.wait_for_text("#majority", "s1, s2: partly up");
-    assert!(banner.contains("No majority"), "{banner}");
+    assert!(banner.contains("depends on partly up servers"), "{banner}");
+    assert!(!banner.to_lowercase().contains("no majority"), "{banner}");
+    wait_for_stars(browser, &["s1"]);
+    browser.eval(RECORD_LABELS);
+    wait_until("the marks in the chart", || {
+        let marks = "['s1/main down', 's2/main paused', 'uncertain'].every((mark) => labels.includes(mark))";
+        (browser.eval(marks) == true).then_some(())
+    });
+    browser.click(&node_selector("s2"));
+    browser.wait_for_text("#menu", "Resume");
+    assert_eq!(browser.eval("menu.textContent.includes('`')"), false);
+    super::pick_action(browser, "Resume s2/main", "resume s2/main");
+    browser.wait_for_text("#majority", "✓ Majority");
+    workdir.run(&["pause", "s1/side"]).expect_code(0);
     wait_for_stars(browser, &[]);
 
     assert_eq!(browser.text("#client"), None);
@@ -175,7 +188,7 @@ pub fn show_roles(browser: &Browser, workdir: &Workdir) {
     wait_for_stars(browser, &["s1", "s2", "s3"]);
     seek(result["faults"][2]["fired_at_us"].as_u64().expect("a time") - 100_000);
     browser.wait_for_text(&node_selector("s2"), "partly up");
-    wait_for_stars(browser, &["s1", "s3"]);
+    wait_for_stars(browser, &["s1", "s2", "s3"]);
 }
 
 /// Space starts and stops a paused playback, whichever control was clicked last.
@@ -210,6 +223,7 @@ pub fn compare_with_report(browser: &Browser, workdir: &Workdir, damage: &Value)
     assert!((flag_us - mark_us).abs() < 1_000.0, "{flag_us} {mark_us}");
     browser.wait_for_text("#facts", &format!("{} acknowledged", damage["total"]));
     browser.wait_for_text("#cards", "p50 latency of writes");
+    browser.wait_for_text("#charts", "of the probe");
 
     browser.eval(RECORD_LABELS);
     // The first view is around the restart of s1, and the second after it.

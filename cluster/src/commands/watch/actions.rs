@@ -4,6 +4,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
 use paxosctl_engine::fault::{FaultKind, KINDS, SelectorKind};
+use paxosctl_engine::name::server_of;
 use paxosctl_engine::run::shell_quote;
 use paxosctl_engine::system::System;
 use paxosctl_faults::ServerId;
@@ -115,10 +116,10 @@ pub fn menu(system: &System, cluster: &ClusterStatus) -> Vec<MenuItem> {
 }
 
 impl MenuItem {
-    /// The command's arguments for these nodes. `None` unless `on` fills every placeholder and holds only node names or
+    /// The command's arguments for these nodes. `None` unless `on` fills every placeholder and holds only names of nodes or processes, or
     /// lists of them.
     pub fn args(&self, on: &[String]) -> Option<Vec<String>> {
-        let is_node = |name: &str| name == BALANCER || name.parse::<ServerId>().is_ok();
+        let is_node = |name: &str| name == BALANCER || server_of(name).parse::<ServerId>().is_ok();
         let fill = |arg: &String| {
             let placeholders = ["{a}", "{b}"].into_iter().zip(on);
             let arg = placeholders.fold(arg.clone(), |arg, (placeholder, name)| {

@@ -1,7 +1,7 @@
 //! Applies history lines, node events and trace steps to the view model.
 
 use paxosctl_engine::chat::trace::{MessageOutcome, TraceEvent, TraceStep};
-use paxosctl_engine::name::parse_link;
+use paxosctl_engine::name::{parse_link, server_of};
 use paxosctl_engine::saved::history::message_text::message_type;
 use paxosctl_engine::saved::history::{ActionLine, HEAL, Line, Phase, injections};
 use paxosctl_engine::saved::record::Fact;
@@ -258,10 +258,13 @@ impl ViewModel {
                         .filter(|state| *state == "starting")
                         .or(Some("up"));
                     node.stopped
-                        .retain(|other| other != process && node.name != *process);
+                        .retain(|other, _| other != process && node.name != *process);
                 }
                 NodeChange::Left { node, .. } => self.node(node).state = None,
                 _ => {}
+            }
+            if let NodeChange::Started { node, .. } | NodeChange::Resumed { node } = change {
+                self.release(node, matches!(change, NodeChange::Started { .. }));
             }
         }
         let id = match line.firing {
@@ -275,10 +278,26 @@ impl ViewModel {
         {
             let reported_us = self.heals_us.get(&(line.fault.clone(), line.firing));
             let healed_us = reported_us.copied().or(injection.healed_us());
+            if healed_us.is_none() {
+                let held = injection.held_nodes().into_iter();
+                self.held
+                    .extend(held.map(|node| (id.clone(), node.to_owned())));
+            }
             self.faults
                 .push((id, truncate(&line.planned, 100), healed_us));
         }
         self.log(at_us, LogEntryKind::Fault, &describe_action(line));
+    }
+
+    /// Ends the faults that held only this node down or paused. A server starts with all of its processes.
+    fn release(&mut self, node: &str, has_started: bool) {
+        let is_free =
+            |(_, held): &mut (_, String)| held == node || (has_started && server_of(held) == node);
+        for (fault, _) in Vec::from_iter(self.held.extract_if(.., is_free)) {
+            if self.held.iter().all(|(other, _)| *other != fault) {
+                self.faults.retain(|(other, ..)| *other != fault);
+            }
+        }
     }
 
     /// Records that a process exited or was paused. Its server takes on `state` only if the process is all of it, or the
@@ -290,7 +309,7 @@ impl ViewModel {
             node.state = node.state.and(Some(state));
         }
         node.stopped
-            .extend((node.name != process).then(|| process.to_owned()));
+            .extend((node.name != process).then(|| (process.to_owned(), state)));
     }
 }
 

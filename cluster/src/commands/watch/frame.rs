@@ -2,7 +2,7 @@
 //!
 //! Times are microseconds since the dashboard's time origin. Any text may be untrusted.
 //!
-//! The data about messages and replication depends on the source:
+//! Links of an external system's clients show requests and responses. The data about messages and replication depends on the source:
 //!
 //! | source | messages between servers | replication progress |
 //! |---|---|---|
@@ -13,7 +13,7 @@
 //! | external system, run | packets; in playback only those that a fault affected | not shown |
 //! | Maelstrom nodes, run | in playback, each message | not shown |
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use paxosctl_engine::report::explain_violation;
 use paxosctl_engine::saved::result::{OperationRow, RunResult, Verdict};
@@ -32,6 +32,8 @@ pub struct PageInfo {
     pub system: Option<String>,
     /// Whether the servers form several roles or shards, so that a majority of them all means nothing.
     pub has_roles: bool,
+    /// Whether each key has its own leader, of which only one is probed.
+    pub has_leader_per_key: bool,
     /// Whether more frames will follow.
     pub is_live: bool,
     /// Empty unless a live cluster accepts faults.
@@ -71,13 +73,14 @@ pub struct Violation {
     operations: Vec<OperationRow>,
 }
 
-/// See [`PageInfo::has_roles`].
-pub fn has_roles(system: &System) -> bool {
-    let description = system.description();
-    description.is_some_and(|described| described.roles().len() > 1 || described.is_sharded())
-}
-
 impl PageInfo {
+    pub fn set_topology(&mut self, system: &System) {
+        if let Some(description) = system.description() {
+            self.has_roles = description.roles().len() > 1 || description.is_sharded();
+            self.has_leader_per_key = description.is_sharded() && description.has_leader_per_key();
+        }
+    }
+
     /// Adds a run's verdict and violations.
     pub fn set_result(&mut self, result: &RunResult) {
         const MAX_OPERATIONS: usize = 6;
@@ -171,9 +174,8 @@ pub struct NodeView {
     pub kind: Role,
     /// The state as `ps` prints it. `None` while the node is not in the cluster.
     pub state: Option<&'static str>,
-    /// For a server with several processes, those that are down or paused.
-    #[serde(skip)]
-    pub stopped: BTreeSet<String>,
+    /// For a server with several processes, those that are `down` or `paused`.
+    pub stopped: BTreeMap<String, &'static str>,
     /// Whether the node considers itself the leader, or a probe names it.
     pub leads: bool,
     /// Whether the node is barred from voting.
@@ -207,6 +209,8 @@ pub struct QuorumView<'a> {
     pub needed: usize,
     /// The largest set of running voters that have two-way connectivity with one of them.
     pub together: Vec<&'a str>,
+    /// The largest such set if partly up servers vote, which paxosctl cannot tell.
+    pub possible: Vec<&'a str>,
 }
 
 /// Messages or packets of one kind on one link.

@@ -65,21 +65,29 @@ impl LinkView<'_> {
 /// other. Ties go to the leader's group.
 pub fn majority<'a>(nodes: &[&'a NodeView], links: &[LinkView]) -> QuorumView<'a> {
     let servers = || nodes.iter().filter(|node| node.kind == Role::Server);
-    let voters = || servers().filter(|node| node.state == Some("up") && !node.is_barred);
     let is_cut = |ends: [&str; 2]| {
         let between = |link: &LinkView| ends.contains(&link.from) && ends.contains(&link.to);
         links.iter().any(|link| link.loss >= 1.0 && between(link))
     };
-    let groups = voters().map(|hub| {
-        let names = voters().map(|node| node.name.as_str());
-        let reached = names.filter(|name| !is_cut([name, &hub.name]));
-        (reached.collect::<Vec<_>>(), hub.leads)
-    });
     let needed = servers().count() / 2 + 1;
-    let best = groups.max_by_key(|(group, leads)| (group.len().min(needed), *leads, group.len()));
+    let best = |states: &[&str]| {
+        let is_voter = |node: &&&NodeView| {
+            node.state.is_some_and(|state| states.contains(&state)) && !node.is_barred
+        };
+        let voters = || servers().filter(is_voter);
+        let groups = voters().map(|hub| {
+            let names = voters().map(|node| node.name.as_str());
+            let reached = names.filter(|name| !is_cut([name, &hub.name]));
+            (reached.collect::<Vec<_>>(), hub.leads)
+        });
+        let best =
+            groups.max_by_key(|(group, leads)| (group.len().min(needed), *leads, group.len()));
+        best.map_or_default(|(group, _)| group)
+    };
     QuorumView {
         needed,
-        together: best.map(|(group, _)| group).unwrap_or_default(),
+        together: best(&["up"]),
+        possible: best(&["up", "partly up"]),
     }
 }
 

@@ -14,7 +14,7 @@ use paxosctl_text::sanitize;
 use serde::Deserialize;
 
 use super::actions::{self, MenuItem};
-use super::frame::{LogEntryKind, has_roles};
+use super::frame::LogEntryKind;
 use super::{DashboardState, FRAME_INTERVAL};
 use crate::exit::Failure;
 use crate::interrupt::Interrupt;
@@ -118,7 +118,7 @@ impl LiveCluster {
             about.title.clone_from(&self.name);
             about.system =
                 (self.system.description()).map(|description| sanitize(&description.name));
-            about.has_roles = has_roles(&self.system);
+            about.set_topology(&self.system);
             about.offers_client = self
                 .system
                 .description()
@@ -127,6 +127,7 @@ impl LiveCluster {
         });
         // The clients of a preceding run have left.
         lock(&dashboard.view).leave_all(dashboard.now_us());
+        lock(&dashboard.view).system = Some(Arc::new(self.system.clone()));
         let mut notice = None;
         while !self.cluster.has_stopped() {
             let polled = self

@@ -14,7 +14,6 @@ use paxosctl_text::sanitize;
 
 use super::super::check_run::{saved_plan, with_history};
 use super::apply_events::timestamp_us;
-use super::frame::has_roles;
 use super::frame_buffer::FrameBuffer;
 use super::view_model::ViewModel;
 use crate::exit::Failure;
@@ -87,6 +86,10 @@ impl Playback {
         let timeline = violated.and_then(|result| with_history(dir, result).ok()?.timeline);
         let mut view = ViewModel::default();
         view.damage = Arc::new(timeline.map_or_default(|timeline| timeline.damaged_operations()));
+        if let Ok(plan) = saved_plan(dir) {
+            buffer.update_about(|about| about.set_topology(&plan.system));
+            view.system = Some(Arc::new(plan.system));
+        }
         let rows = result.iter().flat_map(|result| &result.faults);
         let heals =
             rows.filter_map(|row| Some(((row.fault.clone(), row.firing), row.healed_at_us?)));
@@ -97,7 +100,6 @@ impl Playback {
             about.title = format!("{} · seed {}", sanitize(&header.plan), header.seed);
             about.system = header.system.as_deref().map(sanitize);
             about.chapters = chapters;
-            about.has_roles = saved_plan(dir).is_ok_and(|plan| has_roles(&plan.system));
             about.notices.extend(notice);
             let planted = header.planted.as_deref().map(sanitize);
             about.notices.extend(planted.map(|bug| {

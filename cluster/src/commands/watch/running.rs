@@ -12,7 +12,6 @@ use paxosctl_hosts::Network;
 use paxosctl_text::sanitize;
 
 use super::apply_events::timestamp_us;
-use super::frame::has_roles;
 use super::frame_buffer::FrameBuffer;
 use super::live::LiveCluster;
 use super::playback::{Playback, saved_result};
@@ -40,8 +39,10 @@ impl Dashboard {
         let mut buffer = FrameBuffer::default();
         buffer
             .update_about(|about| (about.title, about.is_live) = ("Starting the run".into(), true));
-        buffer.update_about(|about| about.has_roles = has_roles(&plan.system));
-        Dashboard::open(None, no_open, buffer)
+        buffer.update_about(|about| about.set_topology(&plan.system));
+        let dashboard = Dashboard::open(None, no_open, buffer)?;
+        lock(&dashboard.state.view).system = Some(Arc::new(plan.system.clone()));
+        Ok(dashboard)
     }
 
     /// Starts the dashboard's clock and frame thread. Packets on `network` are counted.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use paxosctl_engine::external::check::is_error_response;
 use paxosctl_engine::name::server_of;
 use paxosctl_engine::report::{OperationKey, response_time};
+use paxosctl_engine::system::System;
 use paxosctl_engine::workload::{OpKind, Outcome};
 use paxosctl_faults::link::Rule;
 use paxosctl_text::{message, sanitize, truncate};
@@ -32,9 +33,12 @@ pub type OperationId = (u64, u64);
 
 #[derive(Debug, Clone, Default)]
 pub struct ViewModel {
+    pub system: Option<Arc<System>>,
     pub nodes: Vec<NodeView>,
     pub rules: Vec<Rule>,
     pub faults: Vec<ActiveFault>,
+    /// Each fault whose end is unknown, paired with each node that it holds down or paused.
+    pub held: Vec<(String, String)>,
     /// In playback, the time at which the report has each injection healed, by fault and firing.
     pub heals_us: Arc<BTreeMap<(String, u32), u64>>,
     /// The leaders of an external system, by role or shard. `None` stands for the whole system.
@@ -83,7 +87,6 @@ impl ViewModel {
         let node = self.node(name);
         (node.kind, node.state) = (kind, Some(state));
         node.leads &= state != "down";
-        node.stopped.clear();
         node
     }
 
@@ -138,7 +141,8 @@ impl ViewModel {
         }
     }
 
-    /// Takes each link's cumulative counts of passed and lost packets, and adds the increase.
+    /// Takes each link's cumulative counts of passed and lost packets, and adds the increase between servers. Clients' links
+    /// show requests instead, which TCP's acknowledgements would inflate.
     pub fn count_packets(&mut self, links: Vec<(String, String, u64, u64)>) {
         let is_first = self.packets.is_empty();
         for (from, to, passed, lost) in links {
@@ -148,7 +152,13 @@ impl ViewModel {
             let (passed_before, lost_before) = before.unwrap_or_default();
             let lost = lost.saturating_sub(lost_before);
             let count = passed.saturating_sub(passed_before) + lost;
+            let is_server = |name: &String| {
+                self.nodes
+                    .iter()
+                    .any(|node| node.name == *name && node.kind == Role::Server)
+            };
             if !is_first
+                && [&from, &to].into_iter().all(is_server)
                 && count > 0
                 && let Some(sent) = self.count_messages(&from, &to, "packet", count)
             {
@@ -294,17 +304,26 @@ impl ViewModel {
         let activity = std::mem::take(&mut self.activity);
         let mut nodes = self.nodes.clone();
         nodes.retain(|node| node.state.is_some());
+        let description = self.system.as_deref().and_then(System::description);
         for node in &mut nodes {
-            if node.state == Some("up") && !node.stopped.is_empty() {
+            if matches!(node.state, Some("up" | "starting")) && !node.stopped.is_empty() {
                 node.state = Some("partly up");
+            }
+            let has_stopped = !node.stopped.is_empty()
+                && description.is_some_and(|described| {
+                    described.server_spec(&node.name).start.len() == node.stopped.len()
+                });
+            if has_stopped && node.stopped.values().all(|state| *state == "down") {
+                node.state = Some("down");
             }
             node.leads |= self
                 .leaders
                 .values()
                 .flatten()
                 .any(|leader| *leader == node.name);
-            // A server whose process is gone, paused or silent does not lead, whatever was last reported.
-            node.leads &= matches!(node.state, Some("up" | "starting"));
+            // A server whose processes are all gone, paused or silent does not lead, whatever was last reported.
+            node.leads &=
+                !has_stopped && matches!(node.state, Some("up" | "starting" | "partly up"));
         }
         let nodes = Vec::from_iter(&nodes);
         let links = links(&nodes, &self.rules);
@@ -430,9 +449,69 @@ mod tests {
             json!({"change": "paused", "node": "s1/main"}),
         );
         let frame = frame(&mut view);
-        assert_eq!(stars(&frame), [false, true, false]);
+        assert_eq!(stars(&frame), [true, true, false]);
         assert_eq!(frame["nodes"][0]["state"], "partly up");
         assert_eq!(frame["majority"]["together"], json!(["s2"]));
+        assert_eq!(frame["majority"]["possible"], json!(["s1", "s2"]));
+    }
+
+    #[test]
+    fn a_server_without_a_running_process_has_no_star() {
+        let text = "version: 1\nsystem: redis\ncluster: {servers: 3}\ntraffic: [{at: 0s, for: 1s, load: {clients: 1}}]";
+        let plan = paxosctl_engine::plan::parse("plan.yaml".as_ref(), text).expect("a plan");
+        for (change, state) in [("paused", "partly up"), ("exited", "down")] {
+            let mut view = ViewModel {
+                system: Some(Arc::new(plan.system.clone())),
+                ..ViewModel::default()
+            };
+            view.set_node("s1", Role::Server, "up");
+            view.set_leader(0, None, &Some("s1".into()));
+            for (node, leads) in [("s1/sentinel", true), ("s1/redis", false)] {
+                let mut change = json!({"change": change, "node": node});
+                if state == "down" {
+                    change["status"] = json!("signal 9");
+                }
+                inject(&mut view, 0, json!({"kill": {"nodes": [node]}}), change);
+                assert_eq!(frame(&mut view)["nodes"][0]["leads"], leads);
+            }
+            assert_eq!(frame(&mut view)["nodes"][0]["state"], state);
+        }
+    }
+
+    #[test]
+    fn a_kill_ends_when_other_faults_have_restarted_all_its_nodes() {
+        let mut view = ViewModel::default();
+        let mut apply = |fault: &str, action: &str, changes: Value| {
+            let line = json!({
+                "type": "action", "at_us": 0, "done_us": 0, "fault": fault, "firing": 1, "step": "break",
+                "planned": "", "resolved": [], "action": {action: {"nodes": []}}, "changes": changes, "error": null,
+            });
+            view.apply_line(0, &serde_json::from_value(line).expect("a line"));
+            view.take_frame(0).contains("[\"f1\"")
+        };
+        let exits =
+            ["s1", "s2/main"].map(|node| json!({"change": "exited", "node": node, "status": ""}));
+        let start = |node| json!([{"change": "started", "node": node, "pid": 7}]);
+        assert!(apply("f1", "kill", json!(exits)));
+        assert!(apply("f2", "start", start("s1")));
+        assert!(!apply("f3", "start", start("s2")));
+    }
+
+    #[test]
+    fn a_clients_link_shows_requests_and_not_packets() {
+        let mut view = ViewModel::default();
+        view.set_node("s1", Role::Server, "up");
+        view.invoke(0, (0, 1), "ann", None, String::new);
+        for packets in [0, 2] {
+            view.count_packets(vec![("ann".into(), "s1".into(), packets, 0)]);
+        }
+        view.complete(1, (0, 1), (Outcome::Ok, None), Some("s1"), String::new);
+        let sent = view
+            .activity
+            .sent
+            .iter()
+            .map(|sent| (&*sent.kind, sent.count));
+        assert_eq!(Vec::from_iter(sent), [("request", 1), ("response", 1)]);
     }
 
     #[test]

@@ -75,7 +75,14 @@ impl ClusterSource for ExternalSource {
                     &format!("{name} is {state}"),
                 );
             }
-            view.set_node(name, Role::Server, state);
+            let stopped = server.processes.iter().filter_map(|process| {
+                let down = process.ended.as_ref().map(|_| "down");
+                Some((
+                    process.name.clone(),
+                    down.or(process.is_paused.then_some("paused"))?,
+                ))
+            });
+            view.set_node(name, Role::Server, state).stopped = stopped.collect();
         }
         view.set_leader(dashboard.now_us(), None, &status.external.status.leader);
         for (group, leader) in &status.external.role_leaders {

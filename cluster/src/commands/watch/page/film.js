@@ -4,7 +4,7 @@ const MOST_FRAMES = 7000, FORGOTTEN = 1000;
 
 let about = { title: "", menu: [], notices: [], violations: [], damage: [], chapters: [] };
 const frames = [], times = [];
-const timeline = { end_us: 0, phases: [], lanes: [], bands: [], no_majority: [], marks: [], get has_roles() { return about.has_roles; } };
+const timeline = { end_us: 0, phases: [], lanes: [], bands: [], no_majority: [], majority_uncertain: [], marks: [], get has_roles() { return about.has_roles; } };
 let hasRefusals = false, hasLosses = false;
 const servers = [], chosen = [];
 const data = { get violations() { return about.violations; } };
@@ -12,11 +12,13 @@ const data = { get violations() { return about.violations; } };
 const isChat = () => about.system === null;
 const serversOf = (frame) => frame.nodes.filter((node) => node.kind === "server");
 const hasMajority = (frame) => frame.majority.together.length >= frame.majority.needed;
+const mayHaveMajority = (frame) => frame.majority.possible.length >= frame.majority.needed;
+const isPartlyUp = (node) => node.state === "partly up";
 const hasMet = (node, slot) => node.chosen >= slot || node.accepted.some(([one]) => one >= slot);
 const placeAt = (at) => Math.max(lowerBound(times, at + 1) - 1, 0);
 
 function forgetFrames() {
-  for (const list of [frames, times, servers, chosen, timeline.lanes, timeline.bands, timeline.no_majority]) list.length = 0;
+  for (const list of [frames, times, servers, chosen, timeline.lanes, timeline.bands, timeline.no_majority, timeline.majority_uncertain]) list.length = 0;
 }
 
 function addFrame(frame) {
@@ -32,7 +34,7 @@ function addFrame(frame) {
   times.push(to);
   hasRefusals ||= frame.refused > 0;
   hasLosses ||= frame.lost > 0;
-  if (!hasMajority(frame)) stretch(timeline.no_majority, from, to);
+  if (!hasMajority(frame)) stretch(mayHaveMajority(frame) ? timeline.majority_uncertain : timeline.no_majority, from, to);
   for (const [fault, planned] of frame.faults) {
     const band = timeline.bands.findLast((band) => band.fault === fault && band.to_us === from);
     if (band) band.to_us = to; else timeline.bands.push({ fault, planned, from_us: from, to_us: to });
@@ -49,11 +51,12 @@ function addToLane(node, from, to) {
   if (!servers.includes(node.name)) {
     servers.push(node.name);
     chosen.push({ at: [], upto: [] });
-    timeline.lanes.push({ node: node.name, kind: "server", up: [], paused: [], starting: [], deaths: [], leads: [], joined: [] });
+    timeline.lanes.push({ node: node.name, kind: "server", up: [], paused: [], starting: [], stopped: {}, deaths: [], leads: [], joined: [] });
   }
   const place = servers.indexOf(node.name), lane = timeline.lanes[place], steps = chosen[place];
   if (node.state !== "down") stretch(lane.up, from, to);
   if (node.state === "paused" || node.state === "starting") stretch(lane[node.state], from, to);
+  if (isPartlyUp(node)) for (const cause of Object.entries(node.stopped)) stretch(lane.stopped[cause.join(" ")] ??= [], from, to);
   if (node.leads && lane.leads.at(-1)?.to_us === from) lane.leads.at(-1).to_us = to;
   else if (node.leads) lane.leads.push({ from_us: from, to_us: to, superseded_us: null, ballot: node.promised });
   if (node.chosen !== null && node.chosen !== steps.upto.at(-1)) {

@@ -51,10 +51,10 @@ function entry(label, command, act) {
   return made;
 }
 
-// `more` are entries that are no commands.
+// `more` are entries that do not act on `on`.
 function openMenu(title, items, on, more = []) {
   const entries = (isMore) => items.filter((item) => item.is_more === isMore)
-    .map((item) => entry(filledIn(item.label, on), commandOf(item, on), () => perform(item, on)));
+    .map((item) => entry(filledIn(item.label, on).replaceAll("`", ""), commandOf(item, on), () => perform(item, on)));
   const rare = entries(true);
   menu.replaceChildren(element("div", {}, element("h2", { id: "menu-title" }, title), ...entries(false), ...more,
     ...(rare.length > 0 ? [element("details", {}, element("summary", {}, "More"), ...rare)] : [])));
@@ -75,7 +75,10 @@ function openNodeMenu(name) {
   const useless = { down: ["kill", "pause", "resume", "stop"], paused: ["pause"] }[node.state] ?? ["resume"];
   const items = about.menu.filter((item) => (item.for === "node" || item.for === node.kind) && !useless.includes(item.words[0]));
   const others = node.kind === "server" ? servers.filter((other) => other !== name && places.has(other)) : [];
-  openMenu(name, items, [name], others.map((other) => entry(`Link to ${other} …`, "", () => openLinkMenu(name, other))));
+  // Resuming a server does not resume a process that was paused on its own.
+  const resume = itemCalled("Resume"), paused = Object.keys(node.stopped).filter((process) => node.stopped[process] === "paused");
+  openMenu(name, items, [name], [...paused.map((process) => entry(`Resume ${process}`, commandOf(resume, [process]), () => perform(resume, [process]))),
+    ...others.map((other) => entry(`Link to ${other} …`, "", () => openLinkMenu(name, other)))]);
 }
 
 function openLinkMenu(a, b) {

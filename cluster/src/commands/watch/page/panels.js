@@ -20,7 +20,8 @@ function showAbout() {
   byId("say").hidden = about.menu.length === 0 || !isChat();
   byId("speed").hidden = about.chapters.length === 0;
   const sample = (kind, words) => element("span", {}, element("i", { class: kind }), words);
-  fill(byId("legend"), element("span", {}, about.has_roles ? "★ leader, where a probe names one" : "★ leader"),
+  const star = about.has_leader_per_key ? " of the probed key" : about.has_roles ? ", where a probe names one" : "";
+  fill(byId("legend"), element("span", {}, `★ leader${star}`),
     ...(about.has_roles ? [] : [sample("island", "majority")]),
     ...(isChat()
       ? [sample("chosen", "chosen slot"), sample("accepted", "accepted slot"), sample("beat", "heartbeat")]
@@ -44,21 +45,24 @@ function clientProblem(frame) {
 }
 
 function showMajority(frame) {
-  const { needed, together } = frame.majority, all = serversOf(frame).length, holder = byId("majority");
+  const { needed, together, possible } = frame.majority, all = serversOf(frame).length, holder = byId("majority");
   const absent = absences(frame), voters = absent.reduce((left, { count }) => left - count, all);
+  const isUncertain = !hasMajority(frame) && mayHaveMajority(frame);
   const who = together.length === all ? `All ${all} servers are connected`
+    : isUncertain ? "A majority depends on partly up servers, and paxosctl cannot tell which process votes"
+    : !hasMajority(frame) && serversOf(frame).some(isPartlyUp) ? `At most ${possible.length} of ${all} servers can vote together`
     : together.length > 1 ? `${together.length} of ${all} servers are connected${voters < all ? " and vote" : ""} (${together.join(", ")})`
     : voters > 1 ? `No two ${voters < all ? "voting " : ""}servers are connected`
     : voters === 1 ? `Only ${together[0]} can vote` : "No server can vote";
   const leads = serversOf(frame).some((node) => node.leads && together.includes(node.name));
   const problem = isChat() && clientProblem(frame);
   const chat = !hasMajority(frame) ? "New messages are blocked." : problem || (leads ? "The chat is available." : "Electing a leader.");
-  const outside = serversOf(frame).find((node) => node.leads && !(hasMajority(frame) && together.includes(node.name)));
+  const outside = serversOf(frame).find((node) => node.leads && !(mayHaveMajority(frame) && possible.includes(node.name)));
   const other = outside ? `${outside.name} is the reported leader, but has no majority.` : "";
   holder.hidden = all < 2 || about.has_roles;
   holder.dataset.has = hasMajority(frame);
-  holder.classList.toggle("troubled", hasMajority(frame) && Boolean(problem));
-  fill(holder.firstElementChild, hasMajority(frame) ? "✓ Majority" : "✕ No majority");
+  holder.classList.toggle("troubled", isUncertain || (hasMajority(frame) && Boolean(problem)));
+  fill(holder.firstElementChild, isUncertain ? "? Uncertain" : hasMajority(frame) ? "✓ Majority" : "✕ No majority");
   fill(holder.lastElementChild, `${who}; a majority is ${needed}.${absent.map(({ text }) => text).join("")} ${isChat() ? chat : other}`);
 }
 
@@ -115,16 +119,16 @@ function showViolations() {
     const { message, operations } = about.violations[place], { from, until } = moments[place];
     const fault = timeline.bands.find((band) => band.to_us > from && band.from_us < until);
     return element("div", { class: "violation" },
-      element("p", {}, element("span", { class: "number" }, String(place + 1)), message[0]),
+      element("p", {}, element("span", { class: "number" }, String(place + 1)), ...unbrokenLinks(message[0])),
       element("div", { class: "line" }, button(`Start: ${moment(from)}`, () => goToViolation(place)),
         ...(fault ? [button(`Fault ${fault.fault}`, () => goTo(Math.max(times[placeAt(fault.from_us) + 1] ?? from, from)))] : []),
         button(`Observed: ${moment(until)}`, () => goTo(until))),
-      ...message.slice(1).map((line) => element("p", { class: "detail" }, line)),
+      ...message.slice(1).map((line) => element("p", { class: "detail" }, ...unbrokenLinks(line))),
       ...operations.map((one) =>
         element("p", { class: "detail" }, `${moment(one.called_us)} ${one.client}: ${one.what}${one.stuck ? " ← violation" : ""}`)));
   };
   byId("violations").lastElementChild.replaceChildren(...about.damage.flatMap(({ check, lines: [headline, ...details] }) => [
-    element("p", { class: "bad" }, headline), ...details.map((line) => element("p", {}, line)),
+    element("p", { class: "bad" }, headline), ...details.map((line) => element("p", {}, ...unbrokenLinks(line))),
     ...[...about.violations.keys()].filter((place) => about.violations[place].property === check).map(example),
   ]));
 }
