@@ -27,7 +27,7 @@ const FAILOVER_ATTEMPTS: usize = 2;
 /// The share of the search's cost for saturating runs.
 const SATURATION_SHARE: f64 = 0.15;
 /// The share of the cost of ordinary runs for the smallest cluster, if that is not the default.
-const SMALLEST_SHARE: f64 = 0.1;
+const SMALLEST_SHARE: f64 = 0.15;
 /// The search waits for the calibration of a single server if that takes at most one part in this many of the job time.
 const SINGLE_SERVER_ONE_IN: u32 = 30;
 /// The share of a simulated search for failpoints: if functions are known, and with only clock reads.

@@ -140,12 +140,13 @@ impl Job {
     }
 }
 
-/// Divides the CPU time of an interval among the jobs, by their requests in it. The kernel keeps no account per run.
+/// Divides the CPU time of an interval among the jobs, by their servers and their requests in it. The kernel keeps no account per run.
 pub(super) fn charge(jobs: &mut [Job], interval: Duration, cpu_time: Duration) {
     let work = Vec::from_iter(jobs.iter_mut().map(|job| {
         let before =
             std::mem::replace(&mut job.charged, job.gauge.requests.load(Ordering::Relaxed));
-        job.charged.saturating_sub(before) as f64 + IDLE_RATE * interval.as_secs_f64()
+        let requests = job.charged.saturating_sub(before) as f64;
+        (requests + IDLE_RATE * interval.as_secs_f64()) * f64::from(job.plan.cluster.servers)
     }));
     let total: f64 = work.iter().sum();
     jobs.iter_mut()

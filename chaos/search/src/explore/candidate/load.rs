@@ -11,9 +11,10 @@ const MAX_BURST: u16 = 6;
 /// In seconds. No run is shorter.
 const MAX_BURST_INTERVAL: f64 = 0.45;
 
-/// Bounds on the operations of the larger bursts of a rhythm, and the least reads per second meanwhile.
+/// Bounds on the operations of the larger bursts of a rhythm.
 const RHYTHM_BURST: (f64, f64) = (4.0, 16.0);
-const RHYTHM_READ_RATE: f64 = 20.0;
+/// The least reads per second of a rhythm or a slow recovery.
+const EAGER_READ_RATE: f64 = 20.0;
 
 /// Padded values span several sectors.
 const MIN_PADDED_BYTES: u32 = 600;
@@ -34,6 +35,14 @@ pub(in crate::explore) fn pad_values(loads: &mut [Load], max_bytes: u32, length:
 }
 
 impl Candidate {
+    /// Lets the clients that only read ask a restarted server at once.
+    pub fn hasten_readers(&mut self) {
+        let mut loads = self.loads.iter_mut();
+        if let Some(readers) = loads.find(|load| load.operations == Operations::only("read")) {
+            readers.rate = readers.rate.max(EAGER_READ_RATE);
+        }
+    }
+
     /// Lets writes arrive only at multiples of `period` seconds: a single one and a burst in turn. The clients that only read go on.
     /// The loads of a user's plan, and those of a workload without plain reads, stay as they are.
     pub fn set_rhythm(&mut self, period: f64) {
@@ -44,9 +53,7 @@ impl Candidate {
         let period = (period * 1000.0).round() / 1000.0;
         self.loads
             .retain(|load| load.operations == Operations::only("read"));
-        for readers in self.loads.iter_mut().take(1) {
-            readers.rate = readers.rate.max(RHYTHM_READ_RATE);
-        }
+        self.hasten_readers();
         let size = (main.rate * period).clamp(RHYTHM_BURST.0, RHYTHM_BURST.1);
         let single = Load {
             period: Some(period),

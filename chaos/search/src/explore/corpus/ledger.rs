@@ -75,6 +75,8 @@ pub(in crate::explore) struct Pair {
     pub turn: u64,
     /// The sweeps in which its fault took effect.
     pub firings: u32,
+    /// The aims since then whose fault did not.
+    pub misses: u32,
     /// Whether that last sweep was violated, or the fault did not fire or had no effect. The pair is then not repeated out of turn.
     pub is_deferred: bool,
     pub was_violated: bool,
@@ -207,6 +209,7 @@ impl Ledger {
             *pair = Pair {
                 turn: self.turn,
                 firings: pair.firings + u32::from(is_effective),
+                misses: u32::from(!is_effective) * (pair.misses + 1),
                 is_deferred: is_violated || (is_conclusive && !is_effective),
                 was_violated: is_violated,
             };
@@ -219,6 +222,15 @@ impl Ledger {
                 used.for_each(|stimulus| stimulus.misses += 1);
                 entry.stimuli.sort_by_key(Stimulus::rank);
             }
+        }
+    }
+
+    /// Counts a stall that was no aim of its run, without moving its pair.
+    pub(in crate::explore) fn add_side_stall(&mut self, event: &Event) {
+        if let Some(entry) = self.events.get_mut(event) {
+            let pair = entry.pairs.entry(PAUSE.name.to_owned()).or_default();
+            self.gained += u64::from(pair.firings == 0);
+            pair.firings = pair.firings.max(1);
         }
     }
 

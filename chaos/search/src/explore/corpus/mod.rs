@@ -90,7 +90,7 @@ impl Corpus {
             if event.is_function() {
                 entry
                     .usage
-                    .add(self.ledger.runs, stimuli[0].moment.1, &run.injections);
+                    .add(self.ledger.runs, &stimuli[0], &run.injections);
             }
             stimuli
                 .into_iter()

@@ -8,7 +8,8 @@
 //! until they are deferred, in one of two orders. The order *by rarity* begins with one function of each group that is always reached
 //! together, goes on with the other untried functions, and ends with sites and repetitions; within each tier, the rarest come first. The
 //! order *by weight* favours the places whose names and instructions suggest shared state, which are often on the request path. The last
-//! tier never ends, so it too goes by weight, except with an action: the request path would otherwise never get its turn.
+//! tier never ends, so it too goes by weight: the request path would otherwise never get its turn. A race with an action needs several tries
+//! of a rare function, so there all that follows the groups goes by rarity, and sites only count for less.
 
 use std::collections::BTreeSet;
 
@@ -26,6 +27,8 @@ use paxosctl_engine::plan::Failpoint;
 /// The factors on the weight of an event that only faults or actions cause, and of one that a single run has shown.
 const PROVOKED_FACTOR: f64 = 2.0;
 const UNCONFIRMED_FACTOR: f64 = 0.3;
+/// The factor on the cost of a site that competes with the entries.
+const SITE_FACTOR: f64 = 30.0;
 
 /// The pairs among which one sweep chooses.
 pub(in crate::explore) struct Selection<'a> {
@@ -146,11 +149,16 @@ fn assign_tiers(queue: &mut [Waiting]) {
         waiting.pair.turn == 0 && matches!(waiting.event, Event::Failpoint(Failpoint::Entry(_)))
     };
     for waiting in queue.iter_mut() {
-        waiting.tier = 2;
-        if is_untried_entry(waiting) || *waiting.kind == STEP {
-            let entry = waiting.entry;
+        let (entry, has_action) = (waiting.entry, *waiting.kind == STEP);
+        let is_site = matches!(waiting.event, Event::Failpoint(Failpoint::Site(..)));
+        waiting.tier = if has_action { 1 } else { 2 };
+        if has_action && is_site {
+            waiting.cost *= SITE_FACTOR;
+        }
+        if is_untried_entry(waiting) || has_action {
             // Only the square root of the weight remains.
             waiting.cost *= entry.interest.sqrt() * entry.usage.frequency(entry.runs).powi(2);
+            waiting.cost *= f64::from(1 + waiting.pair.misses).powi(2);
         }
     }
     queue.sort_by(|one, other| one.cost.total_cmp(&other.cost));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::event::mentions_protocol;
-use super::stimulus::Injection;
+use super::stimulus::{Injection, Stimulus};
 use super::vocabulary::Vocabulary;
 use crate::explore::Explorer;
 use crate::explore::trial::{Purpose, Trial};
@@ -45,6 +45,8 @@ const REQUEST_PATH_SHARE: f64 = 0.7;
 
 /// The seconds within which the load reaches the functions that every request calls.
 const PROMPT_SECONDS: f64 = 0.05;
+/// The seconds for which the work that an action has requested may go on after it.
+const AFTERMATH_SECONDS: f64 = 0.1;
 /// The frequency that any run with a function adds, and the runs that are added so that a fluke does not seem rarest of all.
 const RUN_FREQUENCY: f64 = 0.05;
 const PRIOR_RUNS: u64 = 3;
@@ -67,19 +69,26 @@ impl Usage {
         *self == Usage::default()
     }
 
-    /// Adds the run with this number, in which the function was first called after `time` seconds.
-    pub fn add(&mut self, run: u64, time: f64, injections: &[Injection]) {
-        let is_steady = injections.first().is_none_or(|fault| time < fault.at);
+    /// Adds the run with this number, in which the function's first call had this stimulus.
+    pub fn add(&mut self, run: u64, stimulus: &Stimulus, injections: &[Injection]) {
+        let (is_steady, time) = (stimulus.faults.is_empty(), stimulus.moment.1);
         let key = (u64::from(self.group) << 32) ^ (run << 1) ^ u64::from(is_steady);
         self.group = (fnv1a(key.to_le_bytes()) >> 16) as u32;
         if is_steady {
             self.promptness += PROMPT_SECONDS / (PROMPT_SECONDS + time);
         }
-        // Once an action is stalled, the calls that follow are more likely those of other threads.
-        let latest = injections.iter().rfind(|fault| fault.at <= time);
-        let active = latest.filter(|fault| time <= fault.end());
-        self.actions
-            .extend(active.and_then(|fault| fault.action.clone()));
+        // Beside another fault, the call is more likely part of a recovery.
+        let is_plain = stimulus.faults.iter().all(|fault| fault.action.is_some());
+        for fault in injections.iter().rev().filter(|fault| fault.at <= time) {
+            let is_over = time > fault.end() + AFTERMATH_SECONDS;
+            if is_plain && !is_over {
+                self.actions.extend(fault.action.clone());
+            } else if is_over && self.promptness > 0.0 {
+                // The load calls it too, and an execution of the action did not, so the two only coincided.
+                self.actions
+                    .retain(|name| Some(name) != fault.action.as_ref());
+            }
+        }
     }
 
     pub fn merge(&mut self, other: Usage) {

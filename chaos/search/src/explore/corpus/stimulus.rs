@@ -14,6 +14,8 @@ use paxosctl_engine::saved::result::RunResult;
 
 /// Bound on the faults of a stimulus. Those after the first give way to the latest.
 const MAX_FAULTS: usize = 3;
+/// A stall of at most this many seconds is not taken for the cause of an event.
+pub(in crate::explore) const MIN_STALL_SECONDS: f64 = 0.15;
 
 /// A fault that took effect. Its times are in seconds.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -89,7 +91,8 @@ impl Injection {
                 let episode = fault.when.as_ref().filter(|when| when.until.is_some());
                 // Latency for the whole run is a background, and causes no event.
                 let is_background = fault.when.is_none() && fault.at.as_millis() <= 1;
-                (!is_background).then(|| Injection {
+                let is_brief = fault.is_stall() && lasts <= MIN_STALL_SECONDS;
+                (!is_background && !is_brief).then(|| Injection {
                     kind: if fault.is_stall() {
                         PAUSE.name
                     } else {

@@ -23,6 +23,7 @@ use crate::explore::trial::{Purpose, Trial};
 use paxosctl_engine::fault::kill::KILL;
 use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::search::log_uniform;
+use paxosctl_engine::fault::slow_disk::SLOW_DISK;
 use paxosctl_engine::fault::stop::STOP;
 use paxosctl_engine::fault::{FaultKind, HealPolicy};
 use paxosctl_engine::system::Release;
@@ -43,8 +44,8 @@ const STALL_SHARE: f64 = 0.4;
 const PERIOD: (f64, f64) = (0.4, 1.4);
 const MIN_PERIOD_SECONDS: f64 = 0.25;
 const MIN_PERIODS: f64 = 4.0;
-/// The percentage of the runs whose restarts have a slow disk: with several servers, and with one, which has no network faults.
-const SLOW_RECOVERY_PERCENTS: [u32; 2] = [15, 60];
+/// The weight of slow recoveries among the strategies: with several servers, and with one, which has no network faults.
+const SLOW_RECOVERY_WEIGHTS: [u32; 2] = [4, 30];
 
 /// The scheduler's constraints on the next run.
 #[derive(Debug, Clone, Default)]
@@ -132,14 +133,6 @@ impl Generator<'_> {
         let period = has_rhythm.then(|| self.period(&mut schedule, &faults));
         let period = period.filter(|period| period * MIN_PERIODS <= schedule.end);
         self.add_faults(&mut schedule, &faults, period);
-        let is_alone = faults.in_turn
-            || schedule.members.is_some()
-            || faults.strategy == Strategy::Destructive;
-        let percent = SLOW_RECOVERY_PERCENTS[usize::from(schedule.servers.len() == 1)];
-        let percent = weight_if(is_free && !is_alone && !is_saturating, percent);
-        if draw.flag("slow recoveries", None, percent) {
-            schedule.slow_recoveries(self.corpus.most_synced());
-        }
         if self.is_plain() {
             schedule.end += self.profile.tail() / schedule.pace;
         }
@@ -170,6 +163,9 @@ impl Generator<'_> {
         candidate.is_breakable = observes && profile.has_disks.unwrap_or(self.needs_file_event());
         if let Some(period) = period {
             candidate.set_rhythm(period * candidate.pace);
+        }
+        if faults.strategy == Strategy::SlowRecoveries {
+            candidate.hasten_readers();
         }
         if pads {
             pad_values(&mut candidate.loads, max_bytes, length);
@@ -375,9 +371,11 @@ impl Generator<'_> {
         Some(Faults {
             background: draw.pick(
                 "background",
-                // Elections bring their own latency.
-                (is_alone || in_turn || strategy == Strategy::Elections)
-                    .then_some(Background::None),
+                // These strategies bring their own latency.
+                (is_alone
+                    || in_turn
+                    || matches!(strategy, Strategy::Elections | Strategy::SlowRecoveries))
+                .then_some(Background::None),
                 &backgrounds,
             )?,
             epilogue: draw.pick(
@@ -400,7 +398,7 @@ impl Generator<'_> {
         &self,
         schedule: &Schedule,
         is_saturating: bool,
-    ) -> [(Strategy, u32); 8] {
+    ) -> [(Strategy, u32); 9] {
         let own = &self.profile.subject.base.faults;
         let has_own = !own.is_empty()
             && own
@@ -410,7 +408,15 @@ impl Generator<'_> {
         let (servers, serving) = (schedule.servers.len(), if is_saturating { 12 } else { 1 });
         // The slower a failover, the more restarts fit into the time of one.
         let restarts = (8.0 * schedule.pace.clamp(1.0, 3.0)) as u32;
+        let has_slow_disk = schedule.kinds.contains(SLOW_DISK.name) && !is_saturating;
         [
+            (
+                Strategy::SlowRecoveries,
+                weight_if(
+                    has_slow_disk,
+                    SLOW_RECOVERY_WEIGHTS[usize::from(servers == 1)],
+                ),
+            ),
             (Strategy::Repeated, restarts * serving),
             (Strategy::Outage, 3 * serving),
             (Strategy::Dense, 3),
@@ -491,6 +497,7 @@ impl Generator<'_> {
             }
             Strategy::Scenarios => schedule.scenarios(0.7),
             Strategy::Outage => schedule.outage(),
+            Strategy::SlowRecoveries => schedule.slow_recoveries(self.corpus.most_synced()),
             Strategy::Elections => {
                 let line = self.corpus.victory_line(schedule.rng.random());
                 schedule.elections(line);

@@ -14,6 +14,7 @@ mod quorums;
 pub(super) mod races;
 mod scenarios;
 pub(super) mod schedule;
+mod side_stalls;
 pub(super) mod strategies;
 mod survey;
 pub(super) mod sweep;

@@ -24,7 +24,7 @@ use paxosctl_engine::plan::Failpoint;
 pub(in crate::explore) const RACES: &str = "races";
 
 /// The share of the runs with an action that hold the action, and the share of those whose traffic has a rhythm.
-const HELD_ACTION_SHARE: f64 = 0.65;
+const HELD_ACTION_SHARE: f64 = 0.55;
 const RHYTHM_SHARE: f64 = 0.65;
 /// The share of the runs that end with a crash, which exposes damage on the disk.
 const CRASH_SHARE: f64 = 0.35;
@@ -34,8 +34,9 @@ const ROUNDS: (usize, usize) = (3, 32);
 const ROUND_SECONDS: (f64, f64) = (0.2, 0.6);
 /// The rounds in which an action is held in one function. Two functions share each round.
 const HELD_ROUNDS: usize = 4;
-/// Bounds on the stalls of a function of the workload.
+/// Bounds on the stalls of a function of the workload, and their number if each runs an action.
 const FIRINGS: (u32, u32) = (3, 12);
+const ACTION_FIRINGS: u32 = 2;
 
 impl Explorer {
     /// A run with stalls alone, or for [`STEP`] with stalls during which an action runs.
@@ -58,8 +59,8 @@ impl Explorer {
         };
         let mut queue = self.waiting_pairs(&sweep, (Some(kind), false), &is_usable, rng);
         let (model, mode) = profile.sweep_workload(queue.first()?, !holds_action, rng)?;
+        let (first, label) = (queue[0].event, mode.label(model));
         if !holds_action {
-            let (first, label) = (queue[0].event, mode.label(model));
             queue.retain(|pair| pair.event == first || pair.entry.workloads.contains(&label));
         }
 
@@ -83,6 +84,10 @@ impl Explorer {
             schedule.add(sweep.now, down, crash);
         }
         let has_rhythm = holds_action && schedule.chance(RHYTHM_SHARE);
+        // Further stalls would keep the action from ending within its gap.
+        if !has_rhythm {
+            self.add_side_stalls(&mut sweep, &label, rng);
+        }
         let mut trial = profile.sweep_trial(name, RACES, sweep, (model, mode), volume);
         if has_rhythm {
             trial.candidate.set_rhythm(seconds);
@@ -119,20 +124,26 @@ impl Sweep {
         rounds: usize,
     ) {
         let clock_read = Event::Failpoint(Failpoint::ClockRead);
-        // The action may need a lock that the thread holds, and then takes far longer.
-        let rounds = (1..=rounds).step_by(if action.is_some() { 2 } else { 1 });
-        for (round, pair) in rounds.zip(queue.iter().cycle()) {
+        for (round, pair) in (1..=rounds).zip(queue.iter().cycle()) {
             let reads_clock = self.schedule.chance(CLOCK_SHARE);
             let aim = aim(if reads_clock { &clock_read } else { pair.event }, pair);
             // A function that is seldom called may have no call after its round.
             let is_rare = aim.stimulus.delay > period * self.schedule.pace;
             let from = period * if is_rare { 1.0 } else { round as f64 };
             let fault = action.map(|action| self.invoke(action));
-            let when = self.failpoint(&aim.event, fault.as_ref(), from);
+            let mut when = self.failpoint(&aim.event, fault.as_ref(), from);
+            let lasts = self.schedule.stall_length();
             if let Some(fault) = fault {
-                self.schedule.add_triggered(when, FIRINGS.0, 0.0, fault);
+                // The action may need newer writes, or do its work after it has returned.
+                if self.schedule.chance(0.5) {
+                    when.delay = Some(lasts.min(period));
+                } else {
+                    self.schedule
+                        .add_stall(when.clone(), ACTION_FIRINGS, period / 2.0);
+                }
+                self.schedule
+                    .add_triggered(when, ACTION_FIRINGS, 0.0, fault);
             } else {
-                let lasts = self.schedule.stall_length();
                 let times = ((1.5 * period / lasts) as u32).clamp(FIRINGS.0, FIRINGS.1);
                 self.schedule.add_stall(when, times, lasts);
             }

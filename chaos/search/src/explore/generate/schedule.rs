@@ -12,6 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use super::aim::TRIGGER;
 use crate::explore::candidate::fault::{Action, Cause, PlannedFault, Start, When};
 use crate::explore::corpus::ledger::Aim;
+use crate::explore::corpus::stimulus::Injection;
 use crate::explore::kinds::{profile, restarts};
 use paxosctl_engine::fault::isolate::ISOLATE;
 use paxosctl_engine::fault::kill::KILL;
@@ -19,18 +20,13 @@ use paxosctl_engine::fault::partition::PARTITION;
 use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::power_off::POWER_OFF;
 use paxosctl_engine::fault::search::{log_uniform, millis, pick_by_weight};
-use paxosctl_engine::fault::slow_disk::SLOW_DISK;
 use paxosctl_engine::fault::{FaultKind, HealPolicy, ParameterDraw, SelectorKind};
-use paxosctl_engine::plan::emit::quoted;
 
 /// The selector of all links between servers.
 pub(in crate::explore) const PEER_LINKS: &str = "servers <-> servers";
 
 /// The share of a fault's duration after which its server is killed, if it needs a restart, and for which that server stays down.
 const RESTART_SHARE: f64 = 0.05;
-
-/// Bounds on the seconds by which each sync of a slow recovery is delayed. Within them, the delay follows the time of a restart.
-const SLOW_SYNC: (f64, f64) = (0.03, 1.5);
 
 /// The faults of one plan, with the random choices that hold for the whole run.
 #[derive(Debug)]
@@ -263,6 +259,15 @@ impl Schedule {
         });
     }
 
+    /// Whether one of its faults is likely to cause the events of an earlier run's fault.
+    pub fn has_like(&self, fault: &Injection) -> bool {
+        self.items.iter().any(|PlannedFault { action, .. }| {
+            let is_same =
+                action.kind.name == fault.kind && action.name() == fault.action.as_deref();
+            is_same || (restarts(action.kind) && fault.restarts())
+        })
+    }
+
     /// Records the pair that the last fault tries.
     pub fn mark_last(&mut self, aim: Aim) {
         if let Some(last) = self.items.last_mut() {
@@ -276,33 +281,6 @@ impl Schedule {
             && self.kinds.contains(action.kind.name)
         {
             self.push(last.start.clone(), lasts, action);
-        }
-    }
-
-    /// Slows the syncs of the servers that restart, until they should have recovered. That widens the time in which a server answers
-    /// before it has caught up. If only the WAL is slow, the start itself takes little longer.
-    pub fn slow_recoveries(&mut self, wal: Option<&str>) {
-        if !self.kinds.contains(SLOW_DISK.name) {
-            return;
-        }
-        let by =
-            (self.between(0.25, 1.0) * self.restart * self.pace).clamp(SLOW_SYNC.0, SLOW_SYNC.1);
-        let mut parameters = format!(", by: {}", millis(by));
-        if let Some(files) = wal
-            && self.chance(0.75)
-        {
-            parameters += &format!(", file: {}", quoted(files));
-        }
-        let recovery = 2.0 * self.restart + 3.0 * by / self.pace;
-        let mut crashes = self.items.clone();
-        // A second trigger on an event could fire at another occurrence.
-        crashes.retain(|fault| restarts(fault.action.kind) && fault.event().is_none());
-        for crash in &crashes {
-            let action = Action::with(&SLOW_DISK, &crash.action.target, &parameters);
-            self.push(crash.start.clone(), crash.lasts + recovery, action);
-        }
-        if !crashes.is_empty() {
-            self.end += recovery - self.restart;
         }
     }
 

@@ -17,6 +17,13 @@ use paxosctl_engine::fault::reorder::REORDER;
 use paxosctl_engine::fault::search::millis;
 use paxosctl_engine::fault::slow_disk::SLOW_DISK;
 use paxosctl_engine::fault::{FaultKind, HealPolicy, SelectorKind};
+use paxosctl_engine::plan::emit::quoted;
+
+/// Bounds on the seconds by which each sync of a slow recovery is delayed. Within them, the delay follows the time of a restart.
+const SLOW_SYNC: (f64, f64) = (0.03, 1.5);
+const SLOW_RECOVERIES: usize = 3;
+/// A start has about this many times as many syncs as it has of the WAL.
+const SYNCS_PER_WAL_SYNC: f64 = 5.0;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::explore) enum Strategy {
@@ -30,6 +37,8 @@ pub(in crate::explore) enum Strategy {
     Scenarios,
     /// One server misses many writes, and may crash while it catches up.
     Outage,
+    /// Servers crash and recover on a slow disk, which widens the time in which they answer before they have caught up.
+    SlowRecoveries,
     /// Each new leader is cut off or crashes within a few round trips of its election.
     Elections,
     /// A changing minority is always absent, so that consecutive quorums share as few servers as possible.
@@ -52,6 +61,7 @@ impl Strategy {
             Strategy::Dense => "dense",
             Strategy::Scenarios => "scenarios",
             Strategy::Outage => "outage",
+            Strategy::SlowRecoveries => "slow recoveries",
             Strategy::Elections => "elections",
             Strategy::Quorums => "quorums",
             Strategy::Orders => "orders",
@@ -105,6 +115,30 @@ impl Schedule {
             Background::Noise => return self.noise(),
         };
         self.add(0.0, self.end, action);
+    }
+
+    /// Each crash follows new writes. `wal` is the pattern of the files that mostly are the only slow ones.
+    pub(super) fn slow_recoveries(&mut self, wal: Option<&str>) {
+        let mut at = 0.0;
+        self.end = f64::INFINITY;
+        for _ in 0..SLOW_RECOVERIES {
+            at += self.between(0.7, 2.0);
+            let by = self.between(0.25, 1.0) * self.restart * self.pace;
+            let by = by.clamp(SLOW_SYNC.0, SLOW_SYNC.1);
+            let parameters = match wal.filter(|_| self.chance(0.7)) {
+                Some(files) => format!(", by: {}, file: {}", millis(by), quoted(files)),
+                None => format!(", by: {}", millis(by / SYNCS_PER_WAL_SYNC)),
+            };
+            let (target, down) = (self.any_target(), self.instant());
+            let (crash, lasts) = (
+                self.crash(&target),
+                down + 2.5 * self.restart + 2.0 * by / self.pace,
+            );
+            self.add(at, lasts, Action::with(&SLOW_DISK, &target, &parameters));
+            self.add(at, down, crash);
+            at += lasts;
+        }
+        self.end = at;
     }
 
     /// A drift for the whole run, because a lease is wrong only if another fault cuts its holder off meanwhile.

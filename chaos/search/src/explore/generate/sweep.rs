@@ -32,7 +32,7 @@ const RECOVERY: &str = "failpoints after faults";
 /// The share of the sweeps that repeat pairs.
 const REPETITION_SHARE: f64 = 0.2;
 /// The weight of the stalls during which an action runs, beside those that the fault kinds declare for failpoints.
-const ACTION_WEIGHT: u32 = 50;
+const ACTION_WEIGHT: u32 = 80;
 /// The share of the stalls alone that go to the functions that only faults and actions lead to.
 const RECOVERY_SHARE: f64 = 0.3;
 /// The share of the runs at failpoints that take them by rarity: with stalls, and with crashes, of which a run affords far fewer.
@@ -225,6 +225,9 @@ impl Explorer {
         sweep.schedule.end = sweep.now;
         if sweep.scope.victim.is_none() {
             sweep.add_surroundings(kind, at_failpoints);
+        }
+        if volume != Volume::Saturating {
+            self.add_side_stalls(&mut sweep, &label, &mut rng);
         }
         let strategy = match (at_failpoints, is_steady) {
             (true, true) => REQUEST_PATH,

@@ -14,6 +14,7 @@ use crate::explore::summary::obligations::Need;
 use crate::explore::summary::reach::ActionCoverage;
 use crate::explore::trial::{Purpose, Trial};
 use paxosctl_engine::check::spec;
+use paxosctl_engine::fault::stall::STALL;
 use paxosctl_engine::fault::{FaultEffect, HealPolicy};
 use paxosctl_engine::plan::{Fault, Plan, Trigger};
 use paxosctl_engine::saved::history::micros;
@@ -209,11 +210,13 @@ impl Explorer {
             event.runs += u64::from(is_decided && result.events.get(name) > Some(&0));
         }
         for (position, fault) in candidate.faults.iter().enumerate() {
-            if let Some(event) = fault.event()
-                && rows(position).any(|row| row.bit)
-                && let Some(coverage) = activity.events.get_mut(&event.to_string())
-            {
+            let Some(event) = (fault.event()).filter(|_| rows(position).any(|row| row.bit)) else {
+                continue;
+            };
+            if let Some(coverage) = activity.events.get_mut(&event.to_string()) {
                 coverage.faults.insert(fault.action.kind.name.to_owned());
+            } else if event.is_function() && fault.aim.is_none() && *fault.action.kind == STALL {
+                self.corpus.ledger.add_side_stall(event);
             }
         }
     }

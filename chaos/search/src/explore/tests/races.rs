@@ -6,6 +6,7 @@ use super::claims::as_planned;
 use super::sweeps::{pairs, surveyed, sweep};
 use super::*;
 use crate::explore::Ledger;
+use crate::explore::candidate::fault::{Cause, Start};
 use crate::explore::corpus::event::Event;
 use crate::explore::corpus::ledger::{Aim, AimOutcome, Entry};
 use crate::explore::corpus::order::Selection;
@@ -20,8 +21,8 @@ fn function(name: &str) -> Event {
     Event::Failpoint(Failpoint::Entry(name.to_owned()))
 }
 
-/// Enters a place that ten runs first reached after `time` seconds. They ran `defrag` from 5 s to 6 s.
-fn add_place(explorer: &mut Explorer, place: Event, first_run: u64, time: f64) {
+/// Adds a run that first reached a place after `time` seconds. It ran `defrag` from 5 s to 6 s.
+fn add_call(entry: &mut Entry, run: u64, time: f64) {
     let defrag = [Injection {
         kind: "do".to_owned(),
         action: Some("defrag".to_owned()),
@@ -31,15 +32,20 @@ fn add_place(explorer: &mut Explorer, place: Event, first_run: u64, time: f64) {
         ready: 1.0,
         armed: None,
     }];
+    let stimulus = Stimulus {
+        moment: (run, time),
+        ..Stimulus::of_event(&defrag[..usize::from(time >= 5.0)], time, 1.0)
+    };
+    entry.usage.add(run, &stimulus, &defrag);
+    entry.add_stimulus(stimulus);
+}
+
+/// Enters a place that ten runs reached alike.
+fn add_place(explorer: &mut Explorer, place: Event, first_run: u64, time: f64) {
     let mut entry = Entry::default();
     (entry.runs, entry.interest) = (10, 0.01);
     entry.workloads.insert("set".to_owned());
-    entry.add_stimulus(Stimulus::of_event(
-        &defrag[..usize::from(time >= 5.0)],
-        time,
-        1.0,
-    ));
-    (first_run..first_run + 10).for_each(|run| entry.usage.add(run, time, &defrag));
+    (first_run..first_run + 10).for_each(|run| add_call(&mut entry, run, time));
     explorer.corpus.ledger.events.insert(place, entry);
 }
 
@@ -155,8 +161,9 @@ fn a_race_stalls_several_functions_many_times_and_has_no_other_fault_but_a_last_
     let mut shapes = BTreeSet::new();
     for (trial, plan) in &runs {
         let (mut firings, mut others) = (BTreeMap::<_, u32>::new(), Vec::new());
-        for fault in &plan.faults {
+        for (fault, planned) in plan.faults.iter().zip(&trial.candidate.faults) {
             match fault.failpoint() {
+                Some(_) if planned.aim.is_none() => assert!(fault.is_stall()),
                 Some(place) => *firings.entry(place.to_string()).or_default() += fault.times,
                 None if fault.spec.kind.name != "do" => others.push(fault),
                 None => {}
@@ -224,7 +231,7 @@ fn a_ledger_without_the_usage_of_its_functions_continues() {
 }
 
 #[test]
-fn some_runs_have_a_rhythm_with_two_actions_in_each_gap_and_some_recover_on_a_slow_disk() {
+fn some_runs_have_a_rhythm_with_two_actions_in_each_gap() {
     let explorer = calibrated(described(1, &format!("survives: [process], {DEFRAG}")), 1);
     let plans = Vec::from_iter(
         (1..=100).map(|number| plan_of(&explorer, &explorer.ordinary(number).expect("a trial"))),
@@ -250,15 +257,89 @@ fn some_runs_have_a_rhythm_with_two_actions_in_each_gap_and_some_recover_on_a_sl
             .count()
     };
     assert!(rhythmic.iter().any(|plan| repeated_actions(plan) == 2));
-    let has_slow_recovery = |plan: &&Plan| {
-        let of_kind = |name| {
-            plan.faults
-                .iter()
-                .filter(move |fault| fault.spec.kind.name == name && fault.when.is_none())
-        };
-        of_kind("kill").any(|kill| {
-            of_kind("slow_disk").any(|slow| slow.at == kill.at && slow.lasts > kill.lasts)
-        })
+}
+
+#[test]
+fn a_single_server_often_recovers_on_a_slow_disk_after_new_writes_while_clients_read() {
+    let explorer = calibrated(described(1, "survives: [process]"), 1);
+    let mut trials = Vec::from_iter((1..=100).filter_map(|number| explorer.ordinary(number)));
+    trials.retain(|trial| trial.purpose == Purpose::Search("slow recoveries"));
+    assert!((30..70).contains(&trials.len()), "{}", trials.len());
+    for trial in &trials {
+        let plan = plan_of(&explorer, trial);
+        let of_kind = |name| (plan.faults.iter()).filter(move |fault| fault.spec.kind.name == name);
+        let mut healed = Duration::ZERO;
+        for (slow, kill) in of_kind("slow_disk").zip(of_kind("kill")) {
+            assert!(
+                slow.at == kill.at && slow.lasts > kill.lasts && slow.at > healed,
+                "{}",
+                plan.source
+            );
+            healed = slow.at + slow.lasts.expect("a duration");
+        }
+        let mut loads = trial.candidate.loads.iter();
+        assert!(
+            of_kind("slow_disk").count() == 3
+                && loads.any(|load| load.operations.mix == [("read", 1)] && load.rate >= 20.0),
+            "{}",
+            plan.source
+        );
+    }
+}
+
+#[test]
+fn a_few_sweeps_stall_hundreds_of_functions_without_using_up_their_turns() {
+    let mut explorer = simulated("survives: [process]");
+    let places = Vec::from_iter((0..600).map(|number| function(&format!("get{number}"))));
+    for place in &places {
+        add_place(&mut explorer, place.clone(), 0, 0.0);
+    }
+    let runs = sweep(&mut explorer, 3, false, as_planned);
+    let events = &explorer.corpus.ledger.events;
+    for place in &places {
+        let pair = events[place].pairs["pause"];
+        assert_eq!((pair.firings, pair.turn), (1, 0), "{place}");
+    }
+    // No run had the action that leads to these functions.
+    assert_eq!(events[&function("copy0")].firings(), 0);
+    for (_, plan) in &runs {
+        let stalls = plan.faults.iter().filter(|fault| fault.is_stall());
+        let total: Duration = stalls.filter_map(|fault| fault.lasts).sum();
+        assert!(total < Duration::from_secs(8), "{total:?}");
+        let injections = Injection::of_run(plan, &as_planned(plan), &[]);
+        assert!(injections.len() < 100, "side stalls count as causes");
+    }
+}
+
+#[test]
+fn side_stalls_need_the_claim_of_pauses_and_keep_to_one_server_if_a_majority_is_spared() {
+    let stalled = |keys: &str| {
+        let runs = sweep(&mut simulated(keys), 1, false, as_planned);
+        let faults = runs[0].0.candidate.faults.iter();
+        BTreeSet::from_iter(faults.filter_map(|fault| match &fault.start {
+            Start::When(when, _) => match &when.cause {
+                Cause::Event(Event::Failpoint(_), server) => Some(server.clone()),
+                _ => None,
+            },
+            _ => None,
+        }))
     };
-    assert!(plans.iter().filter(has_slow_recovery).count() > 15);
+    assert_eq!(stalled("survives: [kill]").len(), 0);
+    assert_eq!(stalled("survives: [process]"), ["any".to_owned()].into());
+    let spared = stalled("survives: {faults: [process], spare: majority}");
+    assert!(spared.len() == 1 && !spared.contains("any"), "{spared:?}");
+}
+
+#[test]
+fn a_function_of_the_load_leaves_an_action_that_once_ran_without_calling_it() {
+    for (is_steady, belongs) in [(true, false), (false, true)] {
+        let mut entry = Entry::default();
+        if is_steady {
+            add_call(&mut entry, 0, 4.0);
+        }
+        add_call(&mut entry, 1, 5.5);
+        assert!(entry.usage.actions.contains("defrag"));
+        add_call(&mut entry, 2, 7.0);
+        assert_eq!(entry.usage.actions.contains("defrag"), belongs);
+    }
 }

@@ -71,7 +71,7 @@ fn a_single_server_gets_its_share_although_calibration_has_no_time_for_other_siz
     );
     let single = sizes.iter().filter(|size| **size == 1).count();
     assert!(
-        single * 12 > sizes.len() && single * 3 < sizes.len(),
+        single * 8 > sizes.len() && single * 2 < sizes.len(),
         "{sizes:?}"
     );
 }

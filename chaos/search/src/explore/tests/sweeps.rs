@@ -244,6 +244,7 @@ fn each_episode_repeats_a_named_event_unless_that_was_violated() {
         let pair = Pair {
             turn: 1,
             firings: 0,
+            misses: 0,
             is_deferred: true,
             was_violated,
         };
