@@ -9,8 +9,10 @@ use super::candidates::Candidate;
 use super::repeat::{LEAD_IN, TAIL, is_repeatable, recovery_gap, with_traffic_until};
 use super::rewrite::{round_up, with_faults};
 use super::trace::Trace;
-use paxosctl_engine::plan::{Arming, Fault, Plan};
+use paxosctl_engine::plan::{Arming, Failpoint, Fault, Plan};
 
+/// The failpoints that are tried. A plan may have hundreds, which would leave no runs for the general reductions.
+const MAX_SUSPECTS: usize = 8;
 const ROUNDS: u32 = 4;
 /// A hold of less than half this length is also tried with this length, which widens the window of a race.
 const LONG_HOLD: Duration = Duration::from_millis(300);
@@ -26,9 +28,16 @@ pub(super) fn each_alone(plan: &Plan, trace: &Trace) -> Vec<Candidate> {
         return Vec::new();
     }
     fired.sort_by_key(|(at, _)| at.abs_diff(trace.began.unwrap_or_default()));
-    let mut found = Vec::new();
-    for (rank, (_, fault)) in fired.into_iter().enumerate() {
+    let mut found = Vec::from_iter(at_one_place(plan, None, "without failpoints", MAX_WEIGHT));
+    for (rank, (_, fault)) in fired.into_iter().take(MAX_SUSPECTS).enumerate() {
         let nearness = (MAX_WEIGHT - MIN_WEIGHT) / (1 + rank) as f64;
+        let what = format!("without failpoints at other places than {}", fault.id);
+        found.extend(at_one_place(
+            plan,
+            fault.failpoint(),
+            &what,
+            MIN_WEIGHT + nearness / 2.0,
+        ));
         let mut add = |what: &str, weight, held: Fault| {
             let what = format!("only the failpoint of {}{what}", fault.id);
             found.extend(alone(plan, trace, held).map(|plan| Candidate {
@@ -50,6 +59,31 @@ pub(super) fn each_alone(plan: &Plan, trace: &Trace) -> Vec<Candidate> {
         }
     }
     found
+}
+
+/// The plan without its other failpoints and the faults that wait for them. Actions and timed faults stay, since they may lead to the place.
+fn at_one_place(
+    plan: &Plan,
+    place: Option<&Failpoint>,
+    what: &str,
+    weight: f64,
+) -> Option<Candidate> {
+    let mut kept: Vec<Fault> = Vec::new();
+    for fault in &plan.faults {
+        let awaited = fault.when.as_ref().and_then(|when| when.awaited_fault());
+        if fault.failpoint().is_none_or(|own| Some(own) == place)
+            && awaited.is_none_or(|id| kept.iter().any(|earlier| earlier.id == *id))
+        {
+            kept.push(fault.clone());
+        }
+    }
+    (!kept.is_empty()).then(|| Candidate {
+        what: what.to_owned(),
+        plan: with_faults(plan, kept),
+        weight,
+        is_smaller: true,
+        extra_seeds: 0,
+    })
 }
 
 /// A fault without a delay stays so, because its system may not claim to survive pauses.
@@ -126,7 +160,41 @@ mod tests {
         });
         assert_eq!(
             Vec::from_iter(summaries),
-            [(2, 4, 300), (1, 4, 1000), (2, 4, 20)]
+            [
+                (2, 4, 300),
+                (2, 1, 20),
+                (1, 4, 1000),
+                (2, 4, 20),
+                (1, 1, 1000)
+            ]
         );
+    }
+
+    #[test]
+    fn hundreds_of_stalls_are_dropped_at_once_while_the_action_stays() {
+        let stalls = (0..200).map(|number| {
+            format!("\n- {{when: {{calls: {{any: put{number}}}}}, stall: trigger(), for: 5ms}}")
+        });
+        let text = format!(
+            "version: 1\nsystem: etcd\ncluster: {{servers: 3}}\ntraffic: [{{at: 0s, for: 20s, load: {{clients: 1}}}}]\nfaults:\n- {{at: 1s, do: {{defrag: s1}}}}{}",
+            String::from_iter(stalls)
+        );
+        let plan = parse("plan.yaml".as_ref(), &text).unwrap();
+        let firings = plan.faults.iter().zip(0..).map(|(fault, at)| Firing {
+            fault: fault.id.clone(),
+            at: Duration::from_millis(at),
+            ..Firing::default()
+        });
+        let trace = Trace {
+            firings: firings.collect(),
+            began: Some(Duration::from_millis(70)),
+            ..Trace::default()
+        };
+        let found = each_alone(&plan, &trace);
+        let has = |ids: &[&str]| {
+            let mut plans = found.iter().map(|candidate| &candidate.plan);
+            plans.any(|plan| plan.faults.iter().map(|fault| &fault.id).eq(ids))
+        };
+        assert!(has(&["f1"]) && has(&["f1", "f71"]) && found.len() < 30);
     }
 }
