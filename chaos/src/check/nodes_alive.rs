@@ -28,8 +28,23 @@ fn last_exception(lines: &[String], tail: usize) -> Option<usize> {
     lines[..frame].iter().rposition(is_message)
 }
 
+/// The exception that ends the last Python traceback, with its innermost frame, if it is among the last lines.
+fn python_exception(lines: &[String]) -> Option<Vec<&String>> {
+    let frame = lines
+        .iter()
+        .rposition(|line| line.starts_with("  File \""))?;
+    let length = lines[frame..]
+        .iter()
+        .position(|line| !line.starts_with(' '))?;
+    let (stack, message) = lines[frame..].split_at(length);
+    (message.len() <= OUTPUT_LINES).then(|| message.iter().chain(stack.iter().take(2)).collect())
+}
+
 /// The last lines, or the top of a stack trace that begins above them.
 fn excerpt(lines: &[String]) -> Vec<String> {
+    if let Some(shown) = python_exception(lines) {
+        return shown.into_iter().map(|line| sanitize(line)).collect();
+    }
     let tail = lines.len().saturating_sub(OUTPUT_LINES);
     let mut shown = Vec::from_iter(lines[tail..].iter().map(String::as_str));
     let fatal = lines[..tail]
@@ -167,6 +182,11 @@ mod tests {
             "ready\nRaftException: log error\n{frames}Caused by: IOException\n{frames}\t... 3 more"
         );
         assert!(excerpt(&caught).starts_with("RaftException: log error\n    at Log.truncate"));
+        let python = "Traceback (most recent call last):\n  File \"kv.py\", line 9\n    load()\n  File \"kv.py\", line 3\n    raise E\n    ^^^\nkv.Torn: no manifest\nsee the manual";
+        assert_eq!(
+            excerpt(python),
+            "kv.Torn: no manifest\nsee the manual\n  File \"kv.py\", line 3\n    raise E"
+        );
         let survived = caught + "\n1\n2\n3\n4\ndisk is full";
         assert_eq!(excerpt(&survived), "1\n2\n3\n4\ndisk is full");
     }

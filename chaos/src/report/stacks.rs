@@ -68,10 +68,15 @@ impl Stack {
         )
     }
 
-    /// The server and the innermost frames, on one line.
+    /// The server and the innermost frames, on one line. The code that Rust and C++ inline from their standard libraries is skipped.
     pub(super) fn summary(&self) -> String {
-        let frames = self
+        let mut files = self
             .frames
+            .iter()
+            .map(|frame| frame.file.as_deref().unwrap_or_default());
+        let own =
+            files.position(|file| !(file.starts_with("/rustc/") || file.contains("/include/c++/")));
+        let frames = self.frames[own.unwrap_or(0)..]
             .iter()
             .take(SUMMARY_FRAMES)
             .map(|it| format!(", in {}", it.describe()));
@@ -127,5 +132,32 @@ pub fn table(stacks: &[impl Borrow<Stack>], verbosity: Verbosity) -> ReportTable
         right: Vec::new(),
         wraps: vec![0, 1],
         rows,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_summary_begins_below_the_inlined_standard_library() {
+        let summary = |files: &[&str]| {
+            let frames = files.iter().map(|file| SourceLocation {
+                function: "f".to_owned(),
+                file: Some((*file).to_owned()),
+                line: None,
+            });
+            let stack = Stack {
+                fault: "f1".to_owned(),
+                server: "s1".to_owned(),
+                thread: "kv".to_owned(),
+                at_us: 0,
+                frames: frames.collect(),
+            };
+            stack.summary()
+        };
+        let alloc = "/rustc/20dd/library/alloc/src/alloc.rs";
+        assert!(summary(&[alloc, "src/kv.rs"]).ends_with("of s1, in f at src/kv.rs"));
+        assert!(summary(&[alloc]).ends_with("of s1, in f at src/alloc.rs"));
     }
 }

@@ -101,7 +101,7 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
     if !is_minimized && !best.is_reliable() {
         let FailureRate { failed, runs } = best.rate;
         print(&format!(
-            "not saved: the plan is not minimized, and failed in only {failed} of {}; run `paxosctl shrink {}` first\n",
+            "not saved: the plan is not minimized, and failed in only {failed} of {}; unless the bug is fixed, run `paxosctl shrink {}` first\n",
             count(runs.into(), "run"),
             shell_path(run.path())
         ))?;

@@ -130,6 +130,14 @@ fn fatal_line<'a>(output: &[&'a str]) -> Option<&'a str> {
         let line = line.to_lowercase();
         words.iter().any(|word| line.contains(word))
     };
+    // The excerpt of a Python traceback begins with its exception, and ends with a frame and its source line.
+    let indent = |line: Option<&&str>| line.map(|line| line.len() - line.trim_start().len());
+    let mut last_two = lines().rev().take(2);
+    if last_two.any(|line| line.starts_with("File \""))
+        && indent(output.last()) > indent(output.first())
+    {
+        return lines().next();
+    }
     (lines().find(|line| starts_stack_trace(line)))
         .or_else(|| lines().find(|line| mentions(line, &CRASH_WORDS)))
         .or_else(|| (lines().next_back()).filter(|line| mentions(line, &ERROR_WORDS)))
@@ -194,7 +202,16 @@ mod tests {
     #[test]
     fn a_crash_is_named_by_its_exception_its_panic_or_its_status() {
         let long = format!("{} FATAL torn page", "12:00:01 ".repeat(20));
-        let cases: [(&[&str], &str); 4] = [
+        let cases: [(&[&str], &str); 5] = [
+            (
+                &[
+                    "kv.Torn: no manifest",
+                    "see the manual",
+                    "  File \"kv.py\", line 3",
+                    "    assert_loaded()",
+                ],
+                "kv.Torn: no manifest",
+            ),
             (
                 &[
                     "java.io.IOException: gap at 7",
