@@ -237,8 +237,12 @@ impl Ledger {
     /// Removes the inherited events that no longer occur.
     pub(in crate::explore) fn forget(&mut self) {
         let (inherited, own) = (self.inherited_runs, self.runs - self.inherited_runs);
-        self.events.retain(|_, entry| {
+        // A search in real time says nothing about failpoints.
+        let sees_code =
+            (self.events.iter()).any(|(event, entry)| event.is_failpoint() && entry.peak > 0);
+        self.events.retain(|event, entry| {
             entry.peak > 0
+                || (event.is_failpoint() && !sees_code)
                 || (!entry.was_missed
                     && entry.runs.saturating_mul(own) < EXPECTED_RUNS.saturating_mul(inherited))
         });

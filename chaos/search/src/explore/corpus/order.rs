@@ -9,7 +9,7 @@
 //! together, goes on with the other untried functions, and ends with sites and repetitions; within each tier, the rarest come first. The
 //! order *by weight* favours the places whose names and instructions suggest shared state, which are often on the request path. The last
 //! tier never ends, so it too goes by weight: the request path would otherwise never get its turn. A race with an action needs several tries
-//! of a rare function, so there all that follows the groups goes by rarity, and sites only count for less.
+//! of a rare function, so there the repetitions of entries join the second tier, and all tiers go by rarity.
 
 use std::collections::BTreeSet;
 
@@ -27,8 +27,6 @@ use paxosctl_engine::plan::Failpoint;
 /// The factors on the weight of an event that only faults or actions cause, and of one that a single run has shown.
 const PROVOKED_FACTOR: f64 = 2.0;
 const UNCONFIRMED_FACTOR: f64 = 0.3;
-/// The factor on the cost of a site that competes with the entries.
-const SITE_FACTOR: f64 = 30.0;
 
 /// The pairs among which one sweep chooses.
 pub(in crate::explore) struct Selection<'a> {
@@ -151,10 +149,7 @@ fn assign_tiers(queue: &mut [Waiting]) {
     for waiting in queue.iter_mut() {
         let (entry, has_action) = (waiting.entry, *waiting.kind == STEP);
         let is_site = matches!(waiting.event, Event::Failpoint(Failpoint::Site(..)));
-        waiting.tier = if has_action { 1 } else { 2 };
-        if has_action && is_site {
-            waiting.cost *= SITE_FACTOR;
-        }
+        waiting.tier = if has_action && !is_site { 1 } else { 2 };
         if is_untried_entry(waiting) || has_action {
             // Only the square root of the weight remains.
             waiting.cost *= entry.interest.sqrt() * entry.usage.frequency(entry.runs).powi(2);

@@ -25,7 +25,10 @@ pub(in crate::explore) const RACES: &str = "races";
 
 /// The share of the runs with an action that hold the action, and the share of those whose traffic has a rhythm.
 const HELD_ACTION_SHARE: f64 = 0.55;
-const RHYTHM_SHARE: f64 = 0.65;
+const RHYTHM_SHARE: f64 = 0.75;
+/// The share of the runs with a held action that keep to the functions which at least half of its runs reach. The rarest of the
+/// others have mostly coincided with it.
+const USUAL_PATH_SHARE: f64 = 0.7;
 /// The share of the runs that end with a crash, which exposes damage on the disk.
 const CRASH_SHARE: f64 = 0.35;
 /// Bounds on the rounds of a run. Each round begins to stall another function.
@@ -51,9 +54,13 @@ impl Explorer {
         actions.retain(|action| *kind == STEP && !action.removes);
         let action = actions.choose(rng);
         let holds_action = action.is_some() && sweep.schedule.chance(HELD_ACTION_SHARE);
+        let executions = action.map(|action| Event::Action(action.name.clone()));
+        let executions = executions.and_then(|event| self.corpus.ledger.events.get(&event));
+        let is_usual = sweep.schedule.chance(USUAL_PATH_SHARE);
+        let min_runs = u64::from(is_usual) * executions.map_or(0, |entry| entry.runs / 2);
         let is_usable = |event: &Event, entry: &Entry| match action {
             Some(action) if holds_action && event.is_function() => {
-                entry.usage.actions.contains(&action.name)
+                entry.usage.actions.contains(&action.name) && entry.runs >= min_runs
             }
             _ => entry.is_steady(),
         };

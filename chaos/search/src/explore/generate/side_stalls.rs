@@ -14,7 +14,7 @@ use crate::explore::corpus::stimulus::MIN_STALL_SECONDS;
 use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::plan::Failpoint;
 
-const MAX_SIDE_STALLS: usize = 250;
+const MAX_SIDE_STALLS: usize = 400;
 /// Bound on the summed seconds of a run's side stalls. They delay the events at which the sweep aims.
 const TOTAL_SECONDS: f64 = 8.0;
 

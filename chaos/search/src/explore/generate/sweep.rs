@@ -37,10 +37,11 @@ const ACTION_WEIGHT: u32 = 80;
 const RECOVERY_SHARE: f64 = 0.3;
 /// The share of the runs at failpoints that take them by rarity: with stalls, and with crashes, of which a run affords far fewer.
 const RARITY_SHARES: [f64; 2] = [0.75, 0.25];
-/// The least length of a sweep: in paces, in seconds, and as a multiple of the cluster's start.
+/// The least length of a sweep: in paces, in seconds, and as a multiple of the cluster's start, in real time and in a simulation. There
+/// the start is known only in processor time, of which a virtual second may need more than one.
 const MIN_PACES: f64 = 12.0;
 const MIN_SECONDS: f64 = 12.0;
-const OVERHEAD_FACTOR: f64 = 8.0;
+const OVERHEAD_FACTORS: [f64; 2] = [8.0, 3.0];
 /// An event is rare if at most one in this many runs had it. It may then depend on their load.
 const RARE_ONE_IN: u64 = 4;
 
@@ -83,7 +84,8 @@ impl Profile {
 
     /// The seconds for which a sweep begins new episodes.
     pub(super) fn sweep_length(&self, pace: f64, volume: Volume) -> f64 {
-        let start = OVERHEAD_FACTOR * self.timing.overhead.as_secs_f64();
+        let start = OVERHEAD_FACTORS[usize::from(self.subject.is_simulated)]
+            * self.timing.overhead.as_secs_f64();
         let seconds = (MIN_PACES * pace)
             .max(MIN_SECONDS)
             .max(start)

@@ -343,3 +343,38 @@ fn a_function_of_the_load_leaves_an_action_that_once_ran_without_calling_it() {
         assert_eq!(entry.usage.actions.contains("defrag"), belongs);
     }
 }
+
+#[test]
+fn a_search_in_real_time_keeps_the_functions_of_its_ledger() {
+    let mut ledger = Ledger::from_json(&simulated("").ledger().json()).expect("a ledger");
+    ledger.begin_search();
+    ledger.runs += 100;
+    ledger.forget();
+    assert!(ledger.events.contains_key(&function("put0")));
+    assert!(ledger.events.keys().all(Event::is_failpoint));
+}
+
+#[test]
+fn most_held_actions_keep_to_the_functions_that_their_runs_usually_reach() {
+    let mut explorer = simulated(&format!("survives: [pause], {DEFRAG}"));
+    let events = &mut explorer.corpus.ledger.events;
+    events
+        .entry(Event::Action("defrag".to_owned()))
+        .or_default()
+        .runs = 20;
+    events.entry(function("copy0")).or_default().runs = 2;
+    let runs = sweep(&mut explorer, 120, true, as_planned);
+    let held = runs.iter().map(|(trial, _)| pairs(trial));
+    let has = |pairs: &BTreeSet<(String, &str)>, name| {
+        pairs
+            .iter()
+            .any(|(event, kind)| event.contains(name) && *kind == "do")
+    };
+    let held = Vec::from_iter(held.filter(|pairs| has(pairs, "copy")));
+    let with_rare = held.iter().filter(|pairs| has(pairs, "copy0")).count();
+    assert!(
+        with_rare > 0 && with_rare * 2 < held.len(),
+        "{with_rare} of {}",
+        held.len()
+    );
+}
