@@ -30,6 +30,13 @@ pub(super) struct Scope {
     pub is_varied: bool,
 }
 
+impl Scope {
+    /// The server that a trigger watches: the victim, or else `preferred`, or else any.
+    pub fn watched<'a>(&'a self, preferred: Option<&'a str>) -> &'a str {
+        self.victim.as_deref().or(preferred).unwrap_or("any")
+    }
+}
+
 impl Schedule {
     /// Adds the fault of an aim, armed at `from`. Its stimulus begins then, on `first_target`. Returns the paces from
     /// the event to the heal.
@@ -118,7 +125,7 @@ impl Schedule {
         let mut when = match &aim.event {
             Event::LeaderChange => When::new(Cause::LeaderChanges(1)),
             Event::Ready => aim.event.on(first_target.unwrap_or("all")),
-            event => event.on(scope.victim.as_deref().unwrap_or("any")),
+            event => event.on(scope.watched(None)),
         };
         let occurrences = match &aim.event {
             Event::Failpoint(Failpoint::ClockRead) => MAX_CLOCK_READS,

@@ -54,10 +54,14 @@ impl Explorer {
         actions.retain(|action| *kind == STEP && !action.removes);
         let action = actions.choose(rng);
         let holds_action = action.is_some() && sweep.schedule.chance(HELD_ACTION_SHARE);
-        let executions = action.map(|action| Event::Action(action.name.clone()));
-        let executions = executions.and_then(|event| self.corpus.ledger.events.get(&event));
-        let is_usual = sweep.schedule.chance(USUAL_PATH_SHARE);
-        let min_runs = u64::from(is_usual) * executions.map_or(0, |entry| entry.runs / 2);
+        let min_runs = match action {
+            Some(action) if holds_action && sweep.schedule.chance(USUAL_PATH_SHARE) => {
+                let event = Event::Action(action.name.clone());
+                let executions = self.corpus.ledger.events.get(&event);
+                executions.map_or(0, |entry| entry.runs / 2)
+            }
+            _ => 0,
+        };
         let is_usable = |event: &Event, entry: &Entry| match action {
             Some(action) if holds_action && event.is_function() => {
                 entry.usage.actions.contains(&action.name) && entry.runs >= min_runs
@@ -167,8 +171,7 @@ impl Sweep {
     fn failpoint(&mut self, event: &Event, fault: Option<&Action>, from: f64) -> When {
         let mut target = fault.map(|fault| &fault.target);
         target.take_if(|name| *name != "leader" && !self.schedule.servers.contains(name));
-        let server = self.scope.victim.as_ref().or(target);
-        let mut when = event.on(server.map_or("any", String::as_str));
+        let mut when = event.on(self.scope.watched(target.map(String::as_str)));
         // A later call of a function may be in another state than the first.
         let calls = match event {
             Event::Failpoint(Failpoint::ClockRead) => MAX_CLOCK_READS,

@@ -41,9 +41,7 @@ impl Explorer {
             // The request path must not stall everywhere at once, but some of its functions run only for the first requests.
             let is_late = pair.entry.is_steady() && rng.random_bool(0.5);
             let from = f64::from(is_late) * rng.random_range(0.0..sweep.now);
-            let when = pair
-                .event
-                .on(sweep.scope.victim.as_deref().unwrap_or("any"));
+            let when = pair.event.on(sweep.scope.watched(None));
             let lasts = sweep.schedule.between(longest / 8.0, longest);
             sweep.schedule.add_stall(when.armed_at(from), 1, lasts);
         }

@@ -125,9 +125,11 @@ impl Schedule {
             at += self.between(0.7, 2.0);
             let by = self.between(0.25, 1.0) * self.restart * self.pace;
             let by = by.clamp(SLOW_SYNC.0, SLOW_SYNC.1);
-            let parameters = match wal.filter(|_| self.chance(0.7)) {
-                Some(files) => format!(", by: {}, file: {}", millis(by), quoted(files)),
-                None => format!(", by: {}", millis(by / SYNCS_PER_WAL_SYNC)),
+            let parameters = match wal {
+                Some(files) if self.chance(0.7) => {
+                    format!(", by: {}, file: {}", millis(by), quoted(files))
+                }
+                _ => format!(", by: {}", millis(by / SYNCS_PER_WAL_SYNC)),
             };
             let (target, down) = (self.any_target(), self.instant());
             let (crash, lasts) = (

@@ -210,9 +210,12 @@ impl Explorer {
             event.runs += u64::from(is_decided && result.events.get(name) > Some(&0));
         }
         for (position, fault) in candidate.faults.iter().enumerate() {
-            let Some(event) = (fault.event()).filter(|_| rows(position).any(|row| row.bit)) else {
+            let Some(event) = fault.event() else {
                 continue;
             };
+            if !rows(position).any(|row| row.bit) {
+                continue;
+            }
             if let Some(coverage) = activity.events.get_mut(&event.to_string()) {
                 coverage.faults.insert(fault.action.kind.name.to_owned());
             } else if event.is_function() && fault.aim.is_none() && *fault.action.kind == STALL {
@@ -250,8 +253,8 @@ impl Explorer {
                 retried: (operator.actions.get(name)).is_some_and(|it| it.retry),
                 ..ActionCoverage::default()
             };
-            if let Some((problem, help)) =
-                self.profile.action_problem(name).filter(|_| coverage.safe)
+            if coverage.safe
+                && let Some((problem, help)) = self.profile.action_problem(name)
             {
                 self.report
                     .omissions
