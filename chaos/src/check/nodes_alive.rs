@@ -5,7 +5,7 @@ use paxosctl_text::{count, sanitize};
 use super::{CheckBase, Findings};
 use crate::saved::history::output_index::starts_stack_trace;
 use crate::saved::record::ProcessCrash;
-use crate::saved::result::{CheckResult, ReasonCode, Violation, ViolationKind};
+use crate::saved::result::{CheckResult, ReasonCode, Violation, ViolationKind, fatal_line};
 use crate::under_test::{ExitStatus, reports_fault};
 
 /// Number of a dead process's last output lines that are quoted in the violation.
@@ -28,8 +28,9 @@ fn last_exception(lines: &[String], tail: usize) -> Option<usize> {
     lines[..frame].iter().rposition(is_message)
 }
 
-/// The exception that ends the last Python traceback, with its innermost frame, if it is among the last lines.
-fn python_exception(lines: &[String]) -> Option<Vec<&String>> {
+/// The excerpt of output that has a Python traceback among its last lines: the exception with its innermost frame, or the lines
+/// after it if the program handled it and failed later.
+fn python_excerpt<'a>(lines: &'a [String], status: &ExitStatus) -> Option<Vec<&'a String>> {
     let frame = lines
         .iter()
         .rposition(|line| line.starts_with("  File \""))?;
@@ -37,12 +38,20 @@ fn python_exception(lines: &[String]) -> Option<Vec<&String>> {
         .iter()
         .position(|line| !line.starts_with(' '))?;
     let (stack, message) = lines[frame..].split_at(length);
-    (message.len() <= OUTPUT_LINES).then(|| message.iter().chain(stack.iter().take(2)).collect())
+    let later = Vec::from_iter(message[1..].iter().map(String::as_str));
+    let was_handled = fatal_line(&later).is_some() || status.signal().is_some();
+    if message.len() > OUTPUT_LINES {
+        None
+    } else if was_handled && !later.is_empty() {
+        Some(message[1..].iter().collect())
+    } else {
+        Some(message.iter().chain(stack.iter().take(2)).collect())
+    }
 }
 
 /// The last lines, or the top of a stack trace that begins above them.
-fn excerpt(lines: &[String]) -> Vec<String> {
-    if let Some(shown) = python_exception(lines) {
+fn excerpt(lines: &[String], status: &ExitStatus) -> Vec<String> {
+    if let Some(shown) = python_excerpt(lines, status) {
         return shown.into_iter().map(|line| sanitize(line)).collect();
     }
     let tail = lines.len().saturating_sub(OUTPUT_LINES);
@@ -123,7 +132,7 @@ pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
         exits.iter().cloned().chain(children.map(describe_crash))
     {
         findings.violate(|| {
-            let output = excerpt(last_lines);
+            let output = excerpt(last_lines, &ExitStatus::parse(status));
             let output: Vec<&str> = output.iter().map(String::as_str).collect();
             let status = sanitize(status);
             let mut message = format!("{node} {event}: {status}");
@@ -161,15 +170,31 @@ impl CheckBase<'_> {
 
 #[cfg(test)]
 mod tests {
+    use super::ExitStatus;
+
+    fn excerpt_with(status: ExitStatus, text: &str) -> String {
+        super::excerpt(&Vec::from_iter(text.lines().map(str::to_owned)), &status).join("\n")
+    }
+
+    #[test]
+    fn a_handled_python_exception_is_not_the_cause_of_a_later_failure() {
+        let handled = "Traceback (most recent call last):\n  File \"kv.py\", line 3\n    send()\nPeerException: reset";
+        for (status, later) in [
+            (ExitStatus::Code(1), "retrying\nERROR cannot open the WAL"),
+            (ExitStatus::Code(3), "FATAL: gap in the log\nbye"),
+            (ExitStatus::Signal(11), "applied entry 7"),
+        ] {
+            assert_eq!(excerpt_with(status, &format!("{handled}\n{later}")), later);
+        }
+    }
+
     #[test]
     fn an_excerpt_shows_the_top_of_the_stack() {
         let trace = format!(
             "ready\npanic: nil map\n\ngoroutine 21:\nmain.do()\n\tmain.go:65\n{}",
             "library.call()\n\tfsm.go:4\n".repeat(9)
         );
-        let excerpt = |text: &str| {
-            super::excerpt(&Vec::from_iter(text.lines().map(str::to_owned))).join("\n")
-        };
+        let excerpt = |text: &str| excerpt_with(ExitStatus::Code(1), text);
         assert!(
             excerpt(&trace)
                 .starts_with("panic: nil map\ngoroutine 21:\nmain.do()\n    main.go:65\n")

@@ -122,7 +122,7 @@ fn is_severity(cause: &str) -> bool {
 }
 
 /// The line of a process's output that explains its exit.
-fn fatal_line<'a>(output: &[&'a str]) -> Option<&'a str> {
+pub(crate) fn fatal_line<'a>(output: &[&'a str]) -> Option<&'a str> {
     // A stack frame may name an assertion helper, but does not say what failed. Sanitizing has escaped its tab.
     let is_frame = |line: &&str| line.trim_start_matches("\\t").starts_with("at ");
     let lines = || (output.iter().map(|line| line.trim())).filter(|line| !is_frame(line));
