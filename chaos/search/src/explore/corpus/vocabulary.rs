@@ -263,6 +263,21 @@ fn file_name(pattern: &str) -> &str {
         .unwrap_or(pattern)
 }
 
+/// The most general of a run's patterns that differs from `pattern` only in short hexadecimal numbers. Those look like words, so
+/// `log.af` and `log.*e` count as `log.*` only if the run has that pattern too. They would otherwise be events that never recur.
+fn general_pattern<'a>(pattern: &'a str, files: &'a [FileOperationCount]) -> &'a str {
+    let pieces = |text: &'a str| text.split_inclusive(['/', '.', '-', '_']);
+    let covers = |(general, own): (&str, &str)| {
+        let rest = own.trim_start_matches(|ch| matches!(ch, 'a'..='f' | '*'));
+        general == own || general.strip_prefix('*') == Some(rest)
+    };
+    (files.iter().map(|operations| operations.file.as_str()))
+        .filter(|other| pieces(other).count() == pieces(pattern).count())
+        .filter(|other| pieces(other).zip(pieces(pattern)).all(covers))
+        .min_by_key(|other| other.matches(|ch| ch != '*').count())
+        .unwrap_or(pattern)
+}
+
 /// The first lines of a log, with their times since the cluster was ready.
 fn dated_lines(log: &Path, ready_us: u64) -> Vec<(Option<u64>, String)> {
     let mut bytes = Vec::new();
@@ -311,7 +326,7 @@ pub fn observe(
     for operations in files {
         let event = Event::File(
             operations.event.clone(),
-            file_name(&operations.file).to_owned(),
+            file_name(general_pattern(&operations.file, files)).to_owned(),
         );
         // The operations of the cluster's start have the time 0.
         let times_us = Vec::from_iter(
