@@ -5,7 +5,9 @@ use paxosctl_text::{count, sanitize};
 use super::{CheckBase, Findings};
 use crate::saved::history::output_index::starts_stack_trace;
 use crate::saved::record::ProcessCrash;
-use crate::saved::result::{CheckResult, ReasonCode, Violation, ViolationKind, fatal_line};
+use crate::saved::result::{
+    CAUSED_BY, CheckResult, ReasonCode, Violation, ViolationKind, fatal_line,
+};
 use crate::under_test::{ExitStatus, reports_fault};
 
 /// Number of a dead process's last output lines that are quoted in the violation.
@@ -23,8 +25,7 @@ fn last_exception(lines: &[String], tail: usize) -> Option<usize> {
         .iter()
         .rposition(is_frame)
         .filter(|frame| *frame >= tail)?;
-    let is_message =
-        |line: &String| !line.starts_with([' ', '\t']) && !line.starts_with("Caused by: ");
+    let is_message = |line: &String| !line.starts_with([' ', '\t']) && !line.starts_with(CAUSED_BY);
     lines[..frame].iter().rposition(is_message)
 }
 
@@ -76,7 +77,10 @@ fn excerpt(lines: &[String], status: &ExitStatus) -> Vec<String> {
             .take_while(|it| !it.starts_with([' ', '\t']))
             .count();
         if shown.len() > STACK_LINES + later {
-            shown.splice(STACK_LINES..shown.len() - later, ["…"]);
+            let omitted = STACK_LINES..shown.len() - later;
+            let mut causes = shown[omitted.clone()].iter().copied();
+            let root_cause = causes.rfind(|line| line.starts_with(CAUSED_BY));
+            shown.splice(omitted, ["…"].into_iter().chain(root_cause));
         }
     }
     shown
@@ -207,6 +211,7 @@ mod tests {
             "ready\nRaftException: log error\n{frames}Caused by: IOException\n{frames}\t... 3 more"
         );
         assert!(excerpt(&caught).starts_with("RaftException: log error\n    at Log.truncate"));
+        assert!(excerpt(&caught).ends_with("…\nCaused by: IOException"));
         let python = "Traceback (most recent call last):\n  File \"kv.py\", line 9\n    load()\n  File \"kv.py\", line 3\n    raise E\n    ^^^\nkv.Torn: no manifest\nsee the manual";
         assert_eq!(
             excerpt(python),

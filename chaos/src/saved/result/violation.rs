@@ -12,6 +12,9 @@ const CRASH_WORDS: [&str; 5] = ["panic", "fatal", "assert", "exception", "guru m
 /// Words that are common in any log, and give the cause only in a process's last line.
 const ERROR_WORDS: [&str; 5] = ["error", "fail", "cannot", "corrupt", "abort"];
 
+/// The start of each exception that another wraps, in a stack trace of the JVM.
+pub(crate) const CAUSED_BY: &str = "Caused by: ";
+
 /// A longer fatal message is named by its constant words, since its times and ids would crowd them out.
 const MAX_SUBJECT_CHARS: usize = 160;
 
@@ -138,7 +141,9 @@ pub(crate) fn fatal_line<'a>(output: &[&'a str]) -> Option<&'a str> {
     {
         return lines().next();
     }
-    (lines().find(|line| starts_stack_trace(line)))
+    // A wrapper such as `RuntimeException: cannot start` is the same for unrelated causes.
+    (lines().rev().find_map(|line| line.strip_prefix(CAUSED_BY)))
+        .or_else(|| lines().find(|line| starts_stack_trace(line)))
         .or_else(|| lines().find(|line| mentions(line, &CRASH_WORDS)))
         .or_else(|| (lines().next_back()).filter(|line| mentions(line, &ERROR_WORDS)))
 }
@@ -202,7 +207,17 @@ mod tests {
     #[test]
     fn a_crash_is_named_by_its_exception_its_panic_or_its_status() {
         let long = format!("{} FATAL torn page", "12:00:01 ".repeat(20));
-        let cases: [(&[&str], &str); 5] = [
+        let cases: [(&[&str], &str); 6] = [
+            (
+                &[
+                    "java.lang.RuntimeException: cannot start",
+                    "Caused by: java.io.IOException: cannot load",
+                    "Caused by: java.io.EOFException",
+                    "    at Log.open(Log.java:3)",
+                    "ERROR exiting",
+                ],
+                "java.io.EOFException",
+            ),
             (
                 &[
                     "kv.Torn: no manifest",
