@@ -11,6 +11,8 @@ use crate::saved::result::{SourceLocation, Stack};
 const BRIEF_LIMITS: (usize, usize) = (1, 5);
 const FULL_LIMITS: (usize, usize) = (3, 12);
 const SUMMARY_FRAMES: usize = 3;
+/// Parts of the paths of the standard libraries of Rust and C++. Rust's hash tables are a crate of their own.
+const STANDARD_FILES: [&str; 3] = ["/rustc/", "/hashbrown-", "/include/c++/"];
 const MAX_NAME_LENGTH: usize = 90;
 
 /// A function's name without the directories of its Go package, or the parameters of C++.
@@ -74,8 +76,7 @@ impl Stack {
             .frames
             .iter()
             .map(|frame| frame.file.as_deref().unwrap_or_default());
-        let own =
-            files.position(|file| !(file.starts_with("/rustc/") || file.contains("/include/c++/")));
+        let own = files.position(|file| !STANDARD_FILES.iter().any(|part| file.contains(part)));
         let frames = self.frames[own.unwrap_or(0)..]
             .iter()
             .take(SUMMARY_FRAMES)
@@ -157,7 +158,8 @@ mod tests {
             stack.summary()
         };
         let alloc = "/rustc/20dd/library/alloc/src/alloc.rs";
-        assert!(summary(&[alloc, "src/kv.rs"]).ends_with("of s1, in f at src/kv.rs"));
+        let table = "/cargo/registry/25cd/hashbrown-0.17.1/src/map.rs";
+        assert!(summary(&[alloc, table, alloc, "src/kv.rs"]).ends_with("of s1, in f at src/kv.rs"));
         assert!(summary(&[alloc]).ends_with("of s1, in f at src/alloc.rs"));
     }
 }

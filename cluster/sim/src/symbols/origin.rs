@@ -49,7 +49,9 @@ const STANDARD_DIRS: [&str; 7] = [
     "/sysdeps/",
     "/runtime/cgo/",
 ];
-const DEPENDENCY_DIRS: [&str; 13] = [
+const DEPENDENCY_DIRS: [&str; 14] = [
+    // The crates that Rust's standard library uses
+    "/cargo/registry/",
     "/pkg/mod/",
     "/boost/",
     "/absl/",
