@@ -169,7 +169,7 @@ fn warn_about_weaknesses(plan: &Plan, explanation: Option<&Explanation>, stacks:
     let warn = |text: String| note(&format!("warning: {}", sanitize(&text)));
     if plan.faults.len() > SMALL {
         warn(format!(
-            "with {} faults, the plan's rate may depend on the machine; `shrink` it for longer",
+            "with {} faults, the plan's rate may depend on the machine; `shrink` it first, or for longer",
             plan.faults.len()
         ));
     }
@@ -311,7 +311,7 @@ fn reliability(test: &Test, check: &str, needed: u32) -> Vec<String> {
     }
     if !test.changes.is_empty() {
         sentences.push(format!(
-            "Unlike the minimized plan, it has {}.",
+            "Unlike the plan that it was made from, it has {}.",
             test.changes.join(", ")
         ));
     }
