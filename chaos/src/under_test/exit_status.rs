@@ -66,11 +66,8 @@ fn shows_panic(status: &ExitStatus, output: &[String], max_last_lines: usize) ->
                     .last()
                     .is_some_and(|it| it.contains("panicked") || it.contains("JoinError::Panic"))
         } else if line.ends_with("Traceback (most recent call last):") {
-            // The traceback of an exception that was caught begins at the frame that caught it.
-            let is_outermost = |frame: &String| {
-                frame.ends_with("in <module>") || frame.ends_with("in _run_module_as_main")
-            };
-            rest.first().is_some_and(is_outermost) && last_lines <= max_last_lines
+            rest.first().is_some_and(|frame| is_outermost_frame(frame))
+                && last_lines <= max_last_lines
         } else {
             line.starts_with("Exception in thread \"main\"")
                 || line.starts_with("Unhandled exception. ")
@@ -78,6 +75,11 @@ fn shows_panic(status: &ExitStatus, output: &[String], max_last_lines: usize) ->
         }
     };
     output.iter().enumerate().any(is_fatal)
+}
+
+/// Whether a frame of a Python traceback is the program's first. The traceback of a caught exception begins at the frame that caught it.
+pub(crate) fn is_outermost_frame(frame: &str) -> bool {
+    frame.ends_with("in <module>") || frame.ends_with("in _run_module_as_main")
 }
 
 /// Whether a Go program died, although its wrapper script may have exited with 0. The stack that a program prints after it has

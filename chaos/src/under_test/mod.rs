@@ -35,6 +35,7 @@ use crate::workload::Operation;
 pub use clients::{ClientBackend, ClosingStep, CommandStage};
 pub use clock::{clock_offset, describe_clock_change};
 pub use damage::{ServerDisks, format_file_list, why_no_roll_back};
+pub(crate) use exit_status::is_outermost_frame;
 pub use exit_status::{CRASH_MARKERS, Crash, ExitStatus, reports_fault};
 pub use expected_exit::ExpectedExit;
 pub use host_fault_rules::HostFaultTables;

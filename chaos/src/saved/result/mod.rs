@@ -49,5 +49,5 @@ pub use signature::FailureSignature;
 pub use simulation::{Replay, Simulation, SimulationGap, Throttling};
 pub use stack::{SourceLocation, Stack};
 pub use traffic::{ClientRow, ErrorRow, Latency, MessageCounts, Stable, TrafficSummary};
-pub(crate) use violation::{CAUSED_BY, fatal_line};
+pub(crate) use violation::CAUSED_BY;
 pub use violation::{ViolationKind, constant_words};

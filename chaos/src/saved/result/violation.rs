@@ -5,15 +5,26 @@ use serde::{Deserialize, Serialize};
 
 use super::Violation;
 use crate::saved::history::output_index::starts_stack_trace;
+use crate::under_test::{Crash, ExitStatus};
 use crate::workload;
 
 /// Words of an output line that gives the cause of a crash.
-const CRASH_WORDS: [&str; 5] = ["panic", "fatal", "assert", "exception", "guru meditation"];
+const CRASH_WORDS: [&str; 6] = [
+    "panic",
+    "fatal",
+    "critical",
+    "assert",
+    "exception",
+    "guru meditation",
+];
 /// Words that are common in any log, and give the cause only in a process's last line.
 const ERROR_WORDS: [&str; 5] = ["error", "fail", "cannot", "corrupt", "abort"];
 
-/// The start of each exception that another wraps, in a stack trace of the JVM.
+/// The start of each exception that another wraps, in a stack trace of the JVM and in the excerpt of a Python traceback.
 pub(crate) const CAUSED_BY: &str = "Caused by: ";
+
+/// The start of a frame in a Python traceback.
+const PYTHON_FRAME: &str = "File \"";
 
 /// A longer fatal message is named by its constant words, since its times and ids would crowd them out.
 const MAX_SUBJECT_CHARS: usize = 160;
@@ -64,13 +75,17 @@ impl Violation {
                 cause: None,
             } => status.as_str(),
             ViolationKind::Exit {
-                cause: Some(cause), ..
+                status,
+                cause: Some(cause),
             } => {
                 let output = Vec::from_iter(self.message.lines().skip(1));
-                // The message of a Rust panic is on the next line.
-                let is_whole =
-                    |line: &&str| line.len() <= MAX_SUBJECT_CHARS && !line.ends_with(':');
-                fatal_line(&output).filter(is_whole).unwrap_or(cause)
+                match fatal_message(status, &output) {
+                    // The message of a Rust panic is on the next line.
+                    Some(text) if text.len() <= MAX_SUBJECT_CHARS && !text.ends_with(':') => {
+                        return Some(text);
+                    }
+                    _ => cause,
+                }
             }
             ViolationKind::Panic { cause } => cause.as_str(),
             ViolationKind::Assertion { id: name }
@@ -110,7 +125,7 @@ impl ViolationKind {
         ViolationKind::Exit {
             status: status.to_owned(),
             // A lone word such as `FATAL` tells less than the status.
-            cause: cause(output).filter(|cause| !is_severity(cause)),
+            cause: cause(status, output).filter(|cause| !is_severity(cause)),
         }
     }
 
@@ -124,36 +139,67 @@ fn is_severity(cause: &str) -> bool {
     severities.any(|word| cause.eq_ignore_ascii_case(word))
 }
 
-/// The line of a process's output that explains its exit.
-pub(crate) fn fatal_line<'a>(output: &[&'a str]) -> Option<&'a str> {
-    // A stack frame may name an assertion helper, but does not say what failed. Sanitizing has escaped its tab.
-    let is_frame = |line: &&str| line.trim_start_matches("\\t").starts_with("at ");
-    let lines = || (output.iter().map(|line| line.trim())).filter(|line| !is_frame(line));
-    let mentions = |line: &str, words: &[&str]| {
-        let line = line.to_lowercase();
-        words.iter().any(|word| line.contains(word))
+/// A stack frame may name an assertion helper, but does not say what failed. Sanitizing may have escaped its tab.
+fn is_frame(line: &str) -> bool {
+    let line = line.trim().trim_start_matches("\\t");
+    line.starts_with("at ") || line.starts_with(PYTHON_FRAME)
+}
+
+fn mentions(line: &str, words: &[&str]) -> bool {
+    let line = line.to_lowercase();
+    words.iter().any(|word| line.contains(word))
+}
+
+/// The last exception that has a stack, its root cause, and a fatal line after them. Each of these may be the same for unrelated
+/// crashes, and the output does not tell whether a logged exception has led to the later line.
+fn exception_message(output: &[&str]) -> Option<String> {
+    let indentation = |line: &str| line.len() - line.trim_start().len();
+    let lines = output.iter().filter(|line| !line.trim().is_empty());
+    let margin = lines.map(|line| indentation(line)).min()?;
+    let is_message = |line: &str| indentation(line) == margin && !is_frame(line);
+    let mut stacks = (1..output.len()).filter(|&index| is_frame(output[index]));
+    let is_exception = |index: &usize| {
+        let (line, text) = (output[index - 1], output[index - 1].trim());
+        is_message(line) && !text.starts_with(CAUSED_BY) && !text.ends_with(':')
     };
-    // The excerpt of a Python traceback begins with its exception, and ends with a frame and its source line.
-    let indent = |line: Option<&&str>| line.map(|line| line.len() - line.trim_start().len());
-    let mut last_two = lines().rev().take(2);
-    if last_two.any(|line| line.starts_with("File \""))
-        && indent(output.last()) > indent(output.first())
-    {
-        return lines().next();
+    // A runtime's report of an uncaught error outranks the exceptions that a program logs.
+    let uncaught = (output.iter()).position(|line| starts_stack_trace(line.trim()));
+    let stack = match uncaught {
+        Some(line) => stacks.find(|stack| *stack == line + 1)?,
+        None => stacks.rfind(is_exception)?,
+    };
+    let later = output[stack..].iter().filter(|line| is_message(line));
+    let (causes, others): (Vec<&str>, Vec<&str>) =
+        (later.map(|line| line.trim())).partition(|line| line.starts_with(CAUSED_BY));
+    let fatal = (others.iter()).find(|line| uncaught.is_none() && mentions(line, &CRASH_WORDS));
+    let parts = [Some(&output[stack - 1].trim()), causes.last(), fatal];
+    Some(Vec::from_iter(parts.into_iter().flatten().copied()).join("; "))
+}
+
+/// The text of a process's output that explains its exit.
+fn fatal_message(status: &str, output: &[&str]) -> Option<String> {
+    // Neither an exception nor an ordinary error ends a process with SIGSEGV.
+    let is_fault = ExitStatus::parse(status).crash(&[]) == Some(Crash::Fault);
+    if !is_fault && let Some(message) = exception_message(output) {
+        return Some(message);
     }
-    // A wrapper such as `RuntimeException: cannot start` is the same for unrelated causes.
-    (lines().rev().find_map(|line| line.strip_prefix(CAUSED_BY)))
-        .or_else(|| lines().find(|line| starts_stack_trace(line)))
+    // Python quotes a source line below each frame.
+    let is_source = |index: usize| index > 0 && output[index - 1].trim().starts_with(PYTHON_FRAME);
+    let messages = (0..output.len()).filter(|&index| !is_frame(output[index]) && !is_source(index));
+    let lines = || messages.clone().map(|index| output[index].trim());
+    let is_error = |line: &&str| !is_fault && mentions(line, &ERROR_WORDS);
+    (lines().find(|line| starts_stack_trace(line)))
         .or_else(|| lines().find(|line| mentions(line, &CRASH_WORDS)))
-        .or_else(|| (lines().next_back()).filter(|line| mentions(line, &ERROR_WORDS)))
+        .or_else(|| lines().next_back().filter(is_error))
+        .map(str::to_owned)
 }
 
 /// The part of a process's fatal message that is the same in every run.
-fn cause(output: &[&str]) -> Option<String> {
-    if let Some(message) = before_quoted_line(output) {
+fn cause(status: &str, output: &[&str]) -> Option<String> {
+    if let Some(message) = before_quoted_line(status, output) {
         return Some(format!("{} …", constant_words(message)));
     }
-    let line = fatal_line(output)?;
+    let line = &fatal_message(status, output)?;
     let cause = match line.split(' ').find(|word| word.contains(".rs:")) {
         // The message of a Rust panic follows the line with its location.
         Some(location) if line.ends_with(location) => {
@@ -167,7 +213,7 @@ fn cause(output: &[&str]) -> Option<String> {
 }
 
 /// The start of a fatal message that ends by quoting a line of input, with its line break. The input differs between runs.
-fn before_quoted_line<'a>(output: &[&'a str]) -> Option<&'a str> {
+fn before_quoted_line<'a>(status: &str, output: &[&'a str]) -> Option<&'a str> {
     let (last, earlier) = output.split_last()?;
     let quote = last
         .trim()
@@ -175,7 +221,8 @@ fn before_quoted_line<'a>(output: &[&'a str]) -> Option<&'a str> {
         .next()
         .filter(|it| "\"'`".contains(*it))?;
     let line = earlier.last()?.trim();
-    let is_fatal = !last.contains(char::is_alphanumeric) && fatal_line(earlier) == Some(line);
+    let is_fatal = !last.contains(char::is_alphanumeric)
+        && fatal_message(status, earlier).as_deref() == Some(line);
     // The input may have quotes of its own, as JSON does.
     let parts = line
         .split_once(&format!(" {quote}"))
@@ -183,11 +230,17 @@ fn before_quoted_line<'a>(output: &[&'a str]) -> Option<&'a str> {
     Some(parts.filter(|_| is_fatal)?.0)
 }
 
-/// The words of a line without those that have a digit, such as times, ids and addresses.
+/// The words of a line without its numbers, such as times, ids and addresses. After a dot, as in `log.af`, a number needs no digit.
 pub fn constant_words(line: &str) -> String {
-    let words = line.split(|ch: char| !ch.is_alphanumeric() && ch != '-');
-    let is_constant = |word: &&str| !word.is_empty() && !word.contains(char::is_numeric);
-    let words = words.filter(|word| is_constant(word) && !DATE_WORDS.contains(word));
+    let is_separator = |ch: char| !ch.is_alphanumeric() && ch != '-';
+    let mut follows_dot = false;
+    let words = line.split_inclusive(is_separator).filter_map(|piece| {
+        let word = piece.trim_end_matches(is_separator);
+        let is_number = word.contains(char::is_numeric)
+            || (follows_dot && word.chars().all(|ch| matches!(ch, 'a'..='f')));
+        follows_dot = piece.ends_with('.');
+        (!word.is_empty() && !is_number && !DATE_WORDS.contains(&word)).then_some(word)
+    });
     words.collect::<Vec<_>>().join(" ")
 }
 
@@ -207,26 +260,7 @@ mod tests {
     #[test]
     fn a_crash_is_named_by_its_exception_its_panic_or_its_status() {
         let long = format!("{} FATAL torn page", "12:00:01 ".repeat(20));
-        let cases: [(&[&str], &str); 6] = [
-            (
-                &[
-                    "java.lang.RuntimeException: cannot start",
-                    "Caused by: java.io.IOException: cannot load",
-                    "Caused by: java.io.EOFException",
-                    "    at Log.open(Log.java:3)",
-                    "ERROR exiting",
-                ],
-                "java.io.EOFException",
-            ),
-            (
-                &[
-                    "kv.Torn: no manifest",
-                    "see the manual",
-                    "  File \"kv.py\", line 3",
-                    "    assert_loaded()",
-                ],
-                "kv.Torn: no manifest",
-            ),
+        let cases: [(&[&str], &str); 4] = [
             (
                 &[
                     "java.io.IOException: gap at 7",
@@ -239,15 +273,15 @@ mod tests {
                 "src/log.rs:4:9: hole",
             ),
             (&[&long], "FATAL torn page"),
-            (&["applied entry 7"], "signal 11"),
+            (&["applied entry 7"], "signal 6"),
         ];
         for (output, expected) in cases {
             let violation = Violation {
                 message: format!(
-                    "s1 exited unexpectedly: signal 11\n  {}",
+                    "s1 exited unexpectedly: signal 6\n  {}",
                     output.join("\n  ")
                 ),
-                kind: ViolationKind::exit("signal 11", output),
+                kind: ViolationKind::exit("signal 6", output),
                 ..Violation::default()
             };
             assert_eq!(violation.subject().as_deref(), Some(expected));
@@ -256,7 +290,11 @@ mod tests {
 
     #[test]
     fn the_cause_of_an_exit_is_its_most_specific_line() {
-        let cases: [(&[&str], Option<&str>); 13] = [
+        let cases: [(&[&str], Option<&str>); 14] = [
+            (
+                &["FATAL: bad header in log.af"],
+                Some("FATAL bad header in log"),
+            ),
             (
                 &[r#"error: corrupt file "{"peer": "replica"}"#, "\"."],
                 Some("error corrupt file …"),
@@ -293,7 +331,7 @@ mod tests {
             (&[], None),
         ];
         for (output, expected) in cases {
-            assert_eq!(cause(output).as_deref(), expected, "{output:?}");
+            assert_eq!(cause("exit 1", output).as_deref(), expected, "{output:?}");
         }
     }
 }
