@@ -298,7 +298,11 @@ impl Ledger {
         let has_races = kinds.iter().any(|(kind, _)| **kind == PAUSE)
             && report.reach.actions.values().any(|action| action.safe);
         let mut counts = PairCounts::default();
-        for (event, entry) in &self.events {
+        // A search in real time keeps the failpoints of an earlier search, but cannot try them.
+        let events = self.events.iter();
+        for (event, entry) in
+            events.filter(|(event, _)| !(report.could_simulate && event.is_failpoint()))
+        {
             let own = kinds
                 .iter()
                 .filter(|(kind, profile)| entry.weight(event, kind, profile) > 0);

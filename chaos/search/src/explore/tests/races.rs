@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::claims::as_planned;
-use super::sweeps::{pairs, surveyed, sweep};
+use super::sweeps::{explorer, pairs, surveyed, sweep};
 use super::*;
 use crate::explore::Ledger;
 use crate::explore::candidate::fault::{Cause, Start};
@@ -352,6 +352,22 @@ fn a_search_in_real_time_keeps_the_functions_of_its_ledger() {
     ledger.forget();
     assert!(ledger.events.contains_key(&function("put0")));
     assert!(ledger.events.keys().all(Event::is_failpoint));
+}
+
+#[test]
+fn a_search_in_real_time_does_not_count_the_pairs_of_failpoints() {
+    let mut in_real_time = explorer("survives: [kill, pause]");
+    in_real_time
+        .corpus
+        .ledger
+        .summarize_in(&mut in_real_time.report);
+    let pairs = in_real_time.report.pairs;
+    add_place(&mut in_real_time, function("put"), 0, 0.0);
+    in_real_time
+        .corpus
+        .ledger
+        .summarize_in(&mut in_real_time.report);
+    assert_eq!(in_real_time.report.pairs, pairs);
 }
 
 #[test]
