@@ -206,3 +206,15 @@ pub fn by_file(file: &str) -> Origin {
         Origin::Own
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_crates_of_rusts_standard_library_are_not_a_programs_own_code() {
+        let table = "/cargo/registry/25cd/hashbrown-0.17.1/src/map.rs";
+        assert!(!is_own("hashbrown::map::HashMap::insert", table));
+        assert!(is_own("kv::Store::put", "/home/dev/kv/src/store.rs"));
+    }
+}
