@@ -2,9 +2,11 @@
 
 use paxosctl_text::sanitize;
 
-use crate::saved::history::output_index::starts_stack_trace;
-use crate::saved::result::CAUSED_BY;
-use crate::under_test::{Crash, ExitStatus, is_outermost_frame, reports_fault};
+use crate::under_test::ExitStatus;
+use crate::under_test::stack_trace::{
+    CAUSED_BY, is_frame, is_indented, is_outermost_frame, is_python_frame, reports_fault,
+    starts_stack_trace,
+};
 
 /// Number of a dead process's last output lines that are quoted in the violation.
 const OUTPUT_LINES: usize = 5;
@@ -13,27 +15,20 @@ const STACK_LINES: usize = 12;
 
 /// The last lines, or a stack trace from its message on, and the lines after it.
 pub(super) fn excerpt(lines: &[String], status: &ExitStatus) -> Vec<String> {
-    // No exception ends a process with SIGSEGV.
-    let of_python = match status.crash(&[]) {
-        Some(Crash::Fault) => None,
-        _ => python_excerpt(lines),
+    let shown = match python_excerpt(lines) {
+        Some(traceback) if !status.is_fault() => traceback,
+        _ => printed_excerpt(lines),
     };
-    let shown = of_python.unwrap_or_else(|| printed_excerpt(lines));
     let clean = |line: &String| sanitize(&line.replace('\t', "    "));
     shown.iter().map(clean).collect()
-}
-
-fn is_indented(line: &str) -> bool {
-    line.starts_with([' ', '\t'])
 }
 
 /// The message of the exception whose stack reaches into the lines from `tail` on. A program that catches an exception prints it
 /// without a prefix that would identify it.
 fn last_exception(lines: &[String], tail: usize) -> Option<usize> {
-    let is_frame = |line: &String| is_indented(line) && line.trim().starts_with("at ");
     let frame = lines
         .iter()
-        .rposition(is_frame)
+        .rposition(|line| is_frame(line))
         .filter(|frame| *frame >= tail)?;
     let is_message = |line: &String| !is_indented(line) && !line.starts_with(CAUSED_BY);
     lines[..frame].iter().rposition(is_message)
@@ -42,9 +37,7 @@ fn last_exception(lines: &[String], tail: usize) -> Option<usize> {
 /// The excerpt for runtimes that print a message before its stack.
 fn printed_excerpt(lines: &[String]) -> Vec<String> {
     let tail = lines.len().saturating_sub(OUTPUT_LINES);
-    let is_fatal = |line: &String| {
-        starts_stack_trace(line) || reports_fault(line) || line.starts_with("Fatal Python error")
-    };
+    let is_fatal = |line: &String| starts_stack_trace(line) || reports_fault(line);
     let fatal = lines[..tail].iter().rposition(is_fatal);
     let Some(cause) = fatal.or(last_exception(lines, tail).filter(|cause| *cause < tail)) else {
         // Frames at the start belong to an earlier stack.
@@ -78,8 +71,8 @@ struct Traceback {
 
 impl Traceback {
     fn last(lines: &[&str]) -> Option<Traceback> {
-        let is_frame = |line: &&str| line.starts_with("  File \"") && line.contains(", in ");
-        let frame = lines.iter().rposition(is_frame)?;
+        let is_call = |line: &&str| is_python_frame(line) && line.contains(", in ");
+        let frame = lines.iter().rposition(is_call)?;
         let is_at_margin = |line: &&str| !is_indented(line);
         Some(Traceback {
             heading: lines[..frame].iter().rposition(is_at_margin).unwrap_or(0),

@@ -1,6 +1,7 @@
 //! The way in which a process ended.
 
 use super::ExpectedExit;
+use super::stack_trace::{is_indented, is_outermost_frame, reports_fault};
 
 /// The exit status of a process. Histories store it as its text, such as `exit 0` or `signal 9`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,10 +52,8 @@ fn shows_panic(status: &ExitStatus, output: &[String], max_last_lines: usize) ->
         let rest = &output[index + 1..];
         let last_lines = rest
             .iter()
-            .filter(|it| {
-                !it.starts_with([' ', '\t'])
-                    && !it.starts_with("note: ")
-                    && *it != "stack backtrace:"
+            .filter(|line| {
+                !is_indented(line) && !line.starts_with("note: ") && *line != "stack backtrace:"
             })
             .count();
         if line.starts_with("panic: ") || line.starts_with("fatal error: ") {
@@ -77,11 +76,6 @@ fn shows_panic(status: &ExitStatus, output: &[String], max_last_lines: usize) ->
     output.iter().enumerate().any(is_fatal)
 }
 
-/// Whether a frame of a Python traceback is the program's first. The traceback of a caught exception begins at the frame that caught it.
-pub(crate) fn is_outermost_frame(frame: &str) -> bool {
-    frame.ends_with("in <module>") || frame.ends_with("in _run_module_as_main")
-}
-
 /// Whether a Go program died, although its wrapper script may have exited with 0. The stack that a program prints after it has
 /// recovered has a frame `panic(…)`. The runtime's own report has one only if it also says `[recovered]`.
 fn shows_fatal_go_panic(output: &[String]) -> bool {
@@ -91,22 +85,6 @@ fn shows_fatal_go_panic(output: &[String]) -> bool {
         let is_handled = has("panic(") || has("runtime/debug.Stack(");
         has("goroutine ") && (!is_handled || output[start].contains("[recovered"))
     })
-}
-
-/// Whether a runtime reports a fault that it caught, as those of Go and Java and the sanitizers do.
-pub fn reports_fault(line: &str) -> bool {
-    let signal = ["[signal ", "#  "]
-        .iter()
-        .find_map(|it| line.strip_prefix(it))
-        .or(line
-            .split_once(": ")
-            .map(|it| it.0)
-            .filter(|it| !it.contains(' ')));
-    signal.is_some_and(|name| {
-        ["SIGSEGV", "SIGBUS", "SIGILL", "SIGFPE"]
-            .iter()
-            .any(|it| name.starts_with(it))
-    }) || line.contains("==ERROR: AddressSanitizer")
 }
 
 impl ExitStatus {
@@ -119,15 +97,21 @@ impl ExitStatus {
         }
     }
 
+    /// Whether the kernel ended the process for an invalid operation. No exception and no ordinary error explains such an exit.
+    pub(crate) fn is_fault(&self) -> bool {
+        self.signal()
+            .is_some_and(|signal| FAULT_SIGNALS.contains(&signal))
+    }
+
     /// The kind of crash that this status and the process's last output show, if any.
     pub fn crash(&self, output: &[String]) -> Option<Crash> {
         if *self == ExitStatus::Code(0) && !shows_fatal_go_panic(output) {
             return None;
         }
-        let signal = self.signal().unwrap_or(0);
-        if FAULT_SIGNALS.contains(&signal) || output.iter().any(|line| reports_fault(line)) {
+        if self.is_fault() || output.iter().any(|line| reports_fault(line)) {
             return Some(Crash::Fault);
         }
+        let signal = self.signal().unwrap_or(0);
         (ABORT_SIGNALS.contains(&signal) || shows_panic(self, output, 1))
             .then_some(Crash::Abort)
             .or_else(|| shows_panic(self, output, MAX_LAST_LINES).then_some(Crash::Unclear))

@@ -17,6 +17,7 @@ mod operator;
 mod preconditions;
 mod probes;
 mod query;
+pub mod stack_trace;
 mod triggers;
 
 use std::time::Duration;
@@ -35,8 +36,7 @@ use crate::workload::Operation;
 pub use clients::{ClientBackend, ClosingStep, CommandStage};
 pub use clock::{clock_offset, describe_clock_change};
 pub use damage::{ServerDisks, format_file_list, why_no_roll_back};
-pub(crate) use exit_status::is_outermost_frame;
-pub use exit_status::{CRASH_MARKERS, Crash, ExitStatus, reports_fault};
+pub use exit_status::{CRASH_MARKERS, Crash, ExitStatus};
 pub use expected_exit::ExpectedExit;
 pub use host_fault_rules::HostFaultTables;
 pub use jobs::{JobId, JobTable, RunningAction};

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use crate::fnv::fnv1a;
 use crate::report::text::truncate;
-use crate::saved::history::output_index::starts_stack_trace;
+use crate::under_test::stack_trace::starts_stack_trace;
 
 /// Longer lines are truncated.
 const MAX_CHARS: usize = 500;

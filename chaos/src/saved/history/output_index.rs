@@ -36,12 +36,6 @@ pub fn began_us(nodes: &Path) -> Option<u64> {
     text.trim().parse().ok()
 }
 
-/// Whether a line is an error message that a stack trace follows.
-pub fn starts_stack_trace(line: &str) -> bool {
-    let prefixes = ["panic: ", "fatal error: ", "Exception in thread "];
-    prefixes.iter().any(|begins| line.starts_with(begins)) || line.contains(" panicked at ")
-}
-
 /// Bounds on the characters of a line's literal text.
 const TEXT_LENGTH: (usize, usize) = (6, 60);
 

@@ -4,6 +4,7 @@ pub(crate) mod anomalies;
 mod assertions;
 mod check;
 mod code_coverage;
+mod crash_name;
 mod damage;
 mod delays;
 mod explanation;
@@ -30,6 +31,7 @@ pub use code_coverage::{
     CodeCoverage, CodeHit, CodeOrigin, CodeSummary, FunctionCoverage, ProgramCoverage, ProgramRun,
     Reached, UnitCoverage,
 };
+pub use crash_name::constant_words;
 pub use damage::Damage;
 pub(crate) use damage::OpDamage;
 pub use delays::{MachineDelays, WriteStall};
@@ -49,5 +51,4 @@ pub use signature::FailureSignature;
 pub use simulation::{Replay, Simulation, SimulationGap, Throttling};
 pub use stack::{SourceLocation, Stack};
 pub use traffic::{ClientRow, ErrorRow, Latency, MessageCounts, Stable, TrafficSummary};
-pub(crate) use violation::CAUSED_BY;
-pub use violation::{ViolationKind, constant_words};
+pub use violation::ViolationKind;

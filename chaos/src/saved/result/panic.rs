@@ -5,7 +5,7 @@ use std::fmt;
 use paxosctl_text::{count, grouped, sanitize, timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::violation::constant_words;
+use super::crash_name::constant_words;
 use super::{RunResult, Verdict};
 use crate::saved::record::Occurrence;
 

@@ -8,6 +8,7 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::crash_name::excerpt_in;
 use crate::check::spec::{CheckSpec, Tag};
 use crate::saved::history::operation_error::transaction_mismatch;
 use crate::saved::result::{
@@ -88,9 +89,8 @@ fn anomaly(message: &str) -> Option<ViolationKind> {
 
 /// `s1 exited unexpectedly: exit 2`, and then the output.
 fn exit(message: &str) -> Option<ViolationKind> {
-    let mut lines = message.lines();
-    let (_, status) = lines.next()?.split_once(": ")?;
-    Some(ViolationKind::exit(status, &lines.collect::<Vec<_>>()))
+    let (_, status) = message.lines().next()?.split_once(": ")?;
+    Some(ViolationKind::exit(status, &excerpt_in(message)))
 }
 
 /// `… (line 5 of the plan)`. The last citation counts, since a quoted text may look like one.

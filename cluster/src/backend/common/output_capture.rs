@@ -17,8 +17,9 @@ use memchr::memmem;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::pipe2;
-use paxosctl_engine::saved::history::output_index::starts_stack_trace;
-use paxosctl_engine::under_test::reports_fault;
+use paxosctl_engine::under_test::stack_trace::{
+    is_frame, is_indented, reports_fault, starts_stack_trace,
+};
 
 use super::output_timestamps::TimestampIndex;
 use crate::clock::monotonic;
@@ -289,15 +290,12 @@ pub fn last_lines_from(log: &Path, offset: u64, count: usize) -> Vec<String> {
         all = process::lines_from(log, offset, 16 << 20);
     }
     let last = |count: usize| all[all.len().saturating_sub(count)..].to_vec();
-    let is_frame =
-        |line: &str| line.starts_with([' ', '\t']) && line.trim_start().starts_with("at ");
     let mut lines = last(count);
     if lines.first().is_some_and(|line| is_frame(line)) {
         lines = last(count + MAX_FRAMES);
         lines.dedup_by(|next, first| is_frame(first) && is_frame(next));
         lines.drain(..lines.len().saturating_sub(count));
     }
-    let is_indented = |line: &String| line.starts_with([' ', '\t']);
     let is_cause = |line: &String| {
         starts_stack_trace(line)
             || line.starts_with("Traceback (")

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use paxosctl_engine::under_test::stack_trace::is_indented;
 use paxosctl_hosts::{FileEvent, FileOperation};
 
 use crate::clock::monotonic;
@@ -75,7 +76,7 @@ impl DiskRecovery {
             let line = line.to_lowercase();
             let has = |words: &[&str]| words.iter().any(|word| line.contains(word));
             // An indented line is a stack frame.
-            !line.starts_with([' ', '\t'])
+            !is_indented(&line)
                 && (has(&DAMAGE_WORDS) || (has(&STORAGE_WORDS) && has(&FAILURE_WORDS)))
         };
         self.writes < Some(RECOVERY_WRITES) || output.iter().any(reports_damage)

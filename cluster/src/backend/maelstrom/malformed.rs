@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use paxosctl_engine::saved::history::operation_error::{MALFORMED, RAISED};
 use paxosctl_engine::under_test::Observation;
+use paxosctl_engine::under_test::stack_trace::{is_frame, is_indented, is_python_frame};
 use paxosctl_engine::workload::Outcome;
 
 use super::message::Message;
@@ -92,9 +93,9 @@ impl StrayReasons {
 
 /// Finds an exception or panic with a stack trace in a program's last lines, and returns its message as one line.
 pub fn raised(lines: &[String]) -> Option<String> {
-    let is_message = |line: &&String| !line.trim().is_empty() && !line.starts_with([' ', '\t']);
+    let is_message = |line: &&String| !line.trim().is_empty() && !is_indented(line);
     // Python prints the message after the trace.
-    if let Some(frame) = lines.iter().rposition(|line| line.starts_with("  File \"")) {
+    if let Some(frame) = lines.iter().rposition(|line| is_python_frame(line)) {
         return lines[frame..].iter().find(is_message).cloned();
     }
     // Rust prints it first, on two lines.
@@ -106,10 +107,9 @@ pub fn raised(lines: &[String]) -> Option<String> {
         return Some(lines[index..end].join(" "));
     }
     // Java and JavaScript print it first too.
-    let is_frame = |line: &String| {
-        line.starts_with([' ', '\t']) && line.trim().starts_with("at ") && line.contains(':')
-    };
-    let frame = lines.iter().position(is_frame)?;
+    let frame = lines
+        .iter()
+        .position(|line| is_frame(line) && line.contains(':'))?;
     lines[..frame].iter().rfind(is_message).cloned()
 }
 
