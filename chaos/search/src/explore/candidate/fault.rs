@@ -79,6 +79,14 @@ impl When {
         }
     }
 
+    /// Whether the thread that causes the event waits until the fault is injected.
+    pub fn holds_thread(&self) -> bool {
+        matches!(
+            self.cause,
+            Cause::Event(Event::Failpoint(_) | Event::File(..), _)
+        )
+    }
+
     pub fn armed_at(&self, time: f64) -> When {
         When {
             from: Some(time),

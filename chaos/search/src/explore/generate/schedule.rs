@@ -49,6 +49,8 @@ pub(in crate::explore) struct Schedule {
     pub kinds: BTreeSet<&'static str>,
     /// Whether the search uses `kill`, even if this schedule's own kinds lack it.
     may_restart: bool,
+    /// Whether the search uses `pause`, and so may stall a thread.
+    may_stall: bool,
     items: Vec<PlannedFault>,
 }
 
@@ -69,6 +71,7 @@ impl Schedule {
             has_leader: false,
             role_targets: Vec::new(),
             may_restart: kinds.contains(KILL.name),
+            may_stall: kinds.contains(PAUSE.name),
             kinds,
             restart: 0.0,
             items: Vec::new(),
@@ -235,7 +238,9 @@ impl Schedule {
     /// Adds a fault, and before it the restart that it needs, so that the next fault waits for the longer of the two.
     fn push(&mut self, start: Start, lasts: f64, action: Action) {
         let needs_restart = action.kind.search.is_some_and(|it| it.needs_restart);
-        if needs_restart && self.may_restart {
+        // The delay of the restart would stall the thread that the trigger holds.
+        let stalls = matches!(&start, Start::When(when, _) if when.holds_thread());
+        if needs_restart && self.may_restart && (self.may_stall || !stalls) {
             let mut start = start.clone();
             match &mut start {
                 Start::At(at) | Start::Every(at, ..) => *at += RESTART_SHARE * lasts,
