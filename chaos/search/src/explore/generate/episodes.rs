@@ -22,7 +22,6 @@ use crate::explore::kinds::{is_destructive, profile, restarts};
 use crate::explore::modes::Mode;
 use crate::explore::profile::Profile;
 use crate::explore::trial::{Purpose, Trial};
-use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::{FaultEffect, FaultKind, SelectorKind};
 use paxosctl_engine::plan::Failpoint;
 use paxosctl_engine::workload::Model;
@@ -118,7 +117,7 @@ impl Profile {
         });
         let scope = Scope {
             victim,
-            may_stall: !is_alone && self.kinds.contains(PAUSE.name),
+            may_stall: !is_alone && schedule.may_stall,
             is_varied: false,
         };
         Sweep {

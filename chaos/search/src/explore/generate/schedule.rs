@@ -50,7 +50,7 @@ pub(in crate::explore) struct Schedule {
     /// Whether the search uses `kill`, even if this schedule's own kinds lack it.
     may_restart: bool,
     /// Whether the search uses `pause`, and so may stall a thread.
-    may_stall: bool,
+    pub may_stall: bool,
     items: Vec<PlannedFault>,
 }
 
