@@ -40,9 +40,9 @@ pub fn is_frame(line: &str) -> bool {
     is_indented(line) && line.trim_start().starts_with("at ")
 }
 
-/// Whether a line is a frame of Python, or the location of a syntax error.
+/// Whether a line is a frame of Python, or the location of a syntax error. A traceback that a message quotes is indented further.
 pub fn is_python_frame(line: &str) -> bool {
-    is_indented(line) && line.trim_start().starts_with("File \"")
+    line.starts_with("  File \"")
 }
 
 /// Whether a frame of a Python traceback is the program's first. The traceback of a caught exception begins at the frame that caught it.

@@ -112,15 +112,18 @@ fn before_quoted_line<'a>(status: &ExitStatus, output: &[&'a str]) -> Option<&'a
         .trim()
         .chars()
         .next()
-        .filter(|it| "\"'`".contains(*it))?;
+        .filter(|ch| "\"'`".contains(*ch))?;
     let line = earlier.last()?.trim();
     let is_fatal = !last.contains(char::is_alphanumeric)
         && fatal_message(status, earlier).as_deref() == Some(line);
+    if !is_fatal {
+        return None;
+    }
     // The input may have quotes of its own, as JSON does.
     let parts = line
         .split_once(&format!(" {quote}"))
         .or(line.rsplit_once(quote));
-    Some(parts.filter(|_| is_fatal)?.0)
+    Some(parts?.0)
 }
 
 /// The words of a line without its numbers, such as times, ids and addresses. After a dot, as in `log.af`, a number needs no digit.
