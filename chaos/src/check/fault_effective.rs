@@ -6,14 +6,17 @@
 //! Idle links are no reason to doubt a run: servers that need nothing from each other are not hurt by a partition, and
 //! nobody chose the links that were generated.
 //!
-//! Half of the firings of a repeated link fault suffice too. One firing makes TCP back off, so that the next may find its links silent.
+//! A repeated link fault need not match packets each time. One firing makes TCP back off, so that the next may find its links silent,
+//! whichever fault it belongs to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use paxosctl_faults::link::{LinkFault, Rule};
 use paxosctl_text::count;
 
 use super::fault_impact::{
-    hit_only_idle_links, is_port_fault, killed_only_starting, matched_nothing, why_ineffective,
+    hit_only_idle_links, is_port_fault, killed_only_starting, matched_nothing, rules,
+    why_ineffective,
 };
 use super::{CheckBase, FaultImpact, Findings, deviation};
 use crate::saved::history::Injection;
@@ -49,6 +52,30 @@ fn missed_ports(base: &CheckBase, impact: &dyn FaultImpact, random: &str) -> Opt
     ))
 }
 
+/// Whether backoff explains the firings of a fault that matched nothing. The fault must have matched once. Each of its matches then
+/// excuses one miss, and so does each firing of another fault that dropped packets between the same nodes.
+fn are_misses_excused(base: &CheckBase, impact: &dyn FaultImpact, firings: &[&Injection]) -> bool {
+    let is_miss = |firing: &&&Injection| matched_nothing(firing, impact);
+    let (misses, matches): (Vec<&&Injection>, Vec<_>) = firings.iter().partition(is_miss);
+    if misses.is_empty() || matches.is_empty() {
+        return false;
+    }
+    let own = firings.iter().flat_map(|firing| rules(firing));
+    let links =
+        BTreeSet::from_iter(own.flat_map(|rule| [(&rule.from, &rule.to), (&rule.to, &rule.from)]));
+    let silences = |rule: &Rule| {
+        rule.what == LinkFault::Drop
+            && rule.ports.is_empty()
+            && links.contains(&(&rule.from, &rule.to))
+    };
+    let drops = base.injections.iter().filter(|other| {
+        other.fault != firings[0].fault
+            && rules(other).any(silences)
+            && why_ineffective(base, other, impact).is_none()
+    });
+    misses.len() <= matches.len() + drops.count()
+}
+
 pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
     let mut findings = Findings::new(base, "faults-bit");
     let (mut planned, mut on_idle_links) = (0, 0);
@@ -60,8 +87,7 @@ pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
     let mut unmatched = 0;
     for fault in &base.plan.faults {
         let firings = (1..=fault.times).filter_map(|number| injections.get(&(&fault.id, number)));
-        let misses = firings.clone().filter(|it| matched_nothing(it, impact));
-        let mostly_hits = misses.count() * 2 <= firings.count();
+        let may_miss = are_misses_excused(base, impact, &Vec::from_iter(firings.copied()));
         for number in 1..=fault.times {
             let injected = injections.get(&(&fault.id, number)).copied();
             let is_too_late = |injection| {
@@ -79,7 +105,7 @@ pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
                 on_idle_links += 1;
                 continue;
             }
-            if mostly_hits && injected.is_some_and(|it| matched_nothing(it, impact)) {
+            if may_miss && injected.is_some_and(|it| matched_nothing(it, impact)) {
                 unmatched += 1;
                 continue;
             }

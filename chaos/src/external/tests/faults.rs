@@ -235,6 +235,68 @@ fn half_of_the_firings_of_a_link_fault_may_find_its_links_silent() {
 }
 
 #[test]
+fn the_drops_of_another_fault_excuse_silence_only_on_the_same_link() {
+    let duplicate = LinkFault::Duplicate { copies: 2 };
+    // Three firings of f1 alternate with three of f2, which resets s2->s1.
+    for (receiver, what, f1_matches, f2_matches, expected) in [
+        ("s2", LinkFault::Drop, 3, 1, Outcome::Holds),
+        ("s2", LinkFault::Drop, 3, 0, Outcome::Inconclusive),
+        ("s2", LinkFault::Drop, 1, 1, Outcome::Inconclusive),
+        ("s3", LinkFault::Drop, 3, 1, Outcome::Inconclusive),
+        ("s2", duplicate, 3, 1, Outcome::Inconclusive),
+    ] {
+        let mut run = append_run(0..0);
+        let faults = [
+            (Rule::new("f1", "s1", receiver, what), f1_matches),
+            (Rule::new("f2", "s2", "s1", LinkFault::Reset), f2_matches),
+        ];
+        for (turn, (rule, matches)) in (0..6).zip(faults.iter().cycle()) {
+            let (first, firing) = (run.lines.len(), turn / 2 + 1);
+            let (link, start) = (
+                format!("{}->{}", rule.from, rule.to),
+                u64::from(turn) * 2 + 1,
+            );
+            for (generation, step, rules) in [
+                (start, FaultStep::Break, vec![rule.clone()]),
+                (start + 1, FaultStep::Heal, Vec::new()),
+            ] {
+                let node = link.clone();
+                let changes = vec![NodeChange::Links { node, generation }];
+                add_action(
+                    &mut run,
+                    step,
+                    300 + generation * 20,
+                    Action::Links { rules },
+                    changes,
+                );
+            }
+            for line in &mut run.lines[first..] {
+                let Line::Action(line) = line else { continue };
+                (line.fault, line.firing) = (rule.id.clone(), firing);
+            }
+            if firing <= *matches {
+                run.lines.push(Line::Hits(LinkHits {
+                    at_us: 310_000 + start * 20_000,
+                    generation: start,
+                    rule: rule.id.clone(),
+                    links: vec![(link, 5)],
+                }));
+            }
+        }
+        run.plan.faults = Vec::from_iter(faults.iter().map(|(rule, _)| Fault {
+            id: rule.id.clone(),
+            times: 3,
+            ..fault(parse_spec("pause: servers"))
+        }));
+        assert_eq!(
+            outcome(&run.check(), "faults-bit"),
+            Some(expected),
+            "{faults:?}"
+        );
+    }
+}
+
+#[test]
 fn link_hits_are_reported_and_required() {
     let mut run = append_run(0..0);
     cut(&mut run);
