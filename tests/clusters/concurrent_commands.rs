@@ -148,7 +148,15 @@ fn run_rounds(rounds: usize) {
 }
 
 fn heal(workdir: &Workdir) {
-    workdir.run(&["heal", "--wait"]).expect_code(0);
+    let healed = workdir.run(&["heal", "--wait"]);
+    if healed.code() != 0 {
+        let state = "paxosctl ps; paxosctl members; tail -n 30 .paxosctl/clusters/live/*.log .paxosctl/clusters/live/s*/events.jsonl";
+        println!(
+            "{}",
+            wait_for_exit(workdir.shell(state).spawn().expect("a shell")).stdout
+        );
+    }
+    healed.expect_code(0);
 }
 
 fn voters(workdir: &Workdir) -> Vec<String> {

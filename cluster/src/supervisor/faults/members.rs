@@ -24,7 +24,13 @@ pub(super) struct Reconfiguration {
 
 impl FaultOwner {
     pub(super) fn is_reconfiguring(&self, operation: &Operation) -> bool {
-        (self.reconfiguration.as_ref()).is_some_and(|change| change.operation == operation.number)
+        self.awaited_by(operation).is_some()
+    }
+
+    /// The condition that an operation waits for, if it is the membership change in progress.
+    pub(super) fn awaited_by(&self, operation: &Operation) -> Option<&str> {
+        let change = self.reconfiguration.as_ref()?;
+        (change.operation == operation.number).then_some(&change.progress)
     }
 
     pub(super) fn begin_reconfiguration(

@@ -80,9 +80,16 @@ impl FaultOwner {
 
     /// The operations in progress, and the nodes that are down although no fault keeps them down.
     pub fn unfinished(&self, view: &ClusterView) -> Vec<String> {
-        let queued = self.queued.iter().map(|(_, fault, _)| &fault.description);
-        let begun = self.operations.iter().map(|one| &one.step.description);
-        let pending = (begun.chain(queued)).map(|text| format!("`{text}` is still in progress"));
+        let describe = |text: &str| format!("`{text}` is still in progress");
+        let begun = self.operations.iter().map(|operation| {
+            let text = describe(&operation.step.description);
+            match self.awaited_by(operation) {
+                Some(condition) => format!("{text}: {condition}"),
+                None => text,
+            }
+        });
+        let queued = self.queued.iter();
+        let pending = begun.chain(queued.map(|(_, fault, _)| describe(&fault.description)));
         let exited = self.unexpectedly_down(view).into_iter();
         let exited = exited.map(|node| format!("{node} exited unexpectedly"));
         pending.chain(exited).collect()
