@@ -3,7 +3,7 @@
 use crate::harness::{Need, require};
 use crate::support::Workdir;
 
-/// s2 finishes its shutdown once it is asked for its position, and never answers.
+/// s2 exits once it is asked for its position, and never answers.
 const PLAN: &str = r#"version: 1
 system:
   servers:
@@ -12,17 +12,13 @@ system:
     ready: {run: test -e ready}
     files:
       server.sh: |
-        rm -f asked
-        trap 'until [ -e asked ]; do sleep 0.05; done; exit' INT
         touch ready
-        while :; do sleep 0.05; done
-    stop: SIGINT
+        until [ -e asked ]; do sleep 0.05; done
   clients: {speaks: lines}
-  position: {run: "sh -c 'touch asked; test {name} = s1 && echo 1'"}
+  position: {run: "sh -c 'test {name} = s1 && echo 1 || touch asked'"}
   do: {mark: echo marked}
   workloads: [unique-ids]
 faults:
-  - {at: 0s, stop: s2}
   - {at: 0s, do: {mark: "ahead()"}}
 "#;
 
@@ -33,8 +29,9 @@ fn ahead_does_not_wait_for_a_server_that_exits() {
     workdir.write_file("plan.yaml", PLAN);
     let output = workdir.run(&["run", "plan.yaml", "--report=json"]);
     let result: serde_json::Value = serde_json::from_str(&output.stdout).expect(&output.stderr);
-    assert_eq!(result["faults"][1]["resolved"][0], "s1", "{result:#}");
-    // The stop blocks for 1 s, and the query would time out after 10 s.
-    let duration_us = result["duration_us"].as_u64().expect("a duration");
-    assert!(duration_us < 11_000_000, "{result:#}");
+    assert_eq!(result["faults"][0]["resolved"][0], "s1", "{result:#}");
+    assert_eq!(result["replicas"][1]["state"], "down", "{result:#}");
+    // The query would time out after 10 s.
+    let fired_at_us = result["faults"][0]["fired_at_us"].as_u64().expect("a time");
+    assert!(fired_at_us < 10_000_000, "{result:#}");
 }
