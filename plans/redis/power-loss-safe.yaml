@@ -8,4 +8,5 @@ traffic:
   - {at: 0s, for: 20s, load: {clients: 8, rate: 400/s, mix: {add: 1}}}
 faults:
   - {at: 5s, power_off: all, restart_after: 1s}
+  - {at: 12500ms, power_off: all, restart_after: 1s}
 settle: 40s

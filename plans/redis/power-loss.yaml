@@ -10,5 +10,6 @@ traffic:
   - {at: 0s, for: 20s, load: {clients: 8, rate: 400/s, mix: {add: 1}}}
 faults:
   - {at: 5s, power_off: all, restart_after: 1s}
+  - {at: 12500ms, power_off: all, restart_after: 1s}   # half a period later, in case the first has just followed a sync
 settle: 40s
 expect: {violated: [lost]}
