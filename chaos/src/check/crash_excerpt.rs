@@ -196,6 +196,11 @@ mod tests {
             ("signal 11", logged.clone(), "signal 11"),
             (
                 "exit 1",
+                traceback("<module>", "ValueError: bad config:\n  no port"),
+                "ValueError bad config",
+            ),
+            (
+                "exit 1",
                 format!("{uncaught}\n    File \"worker.py\", line 2, in run\nclosed"),
                 "KeyError: 7",
             ),

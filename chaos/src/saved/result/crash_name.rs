@@ -51,7 +51,8 @@ fn exception_message(output: &[&str]) -> Option<String> {
     let mut stacks = (1..output.len()).filter(|&index| is_frame(output[index]));
     let is_exception = |index: &usize| {
         let (line, text) = (output[index - 1], output[index - 1].trim());
-        is_message(line) && !text.starts_with(CAUSED_BY) && !text.ends_with(':')
+        // Python's headings end with `(most recent call last):` or `first):`.
+        is_message(line) && !text.starts_with(CAUSED_BY) && !text.ends_with("):")
     };
     // A runtime's report of an uncaught error outranks the exceptions that a program logs.
     let uncaught = (output.iter()).position(|line| starts_stack_trace(line.trim()));
