@@ -9,14 +9,14 @@
 //! A repeated link fault need not match packets each time. One firing makes TCP back off, so that the next may find its links silent,
 //! whichever fault it belongs to.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use paxosctl_faults::link::{LinkFault, Rule};
+use paxosctl_faults::link::LinkFault;
 use paxosctl_text::count;
 
 use super::fault_impact::{
-    hit_only_idle_links, is_port_fault, killed_only_starting, matched_nothing, rules,
-    why_ineffective,
+    generation_range, hit_only_idle_links, is_port_fault, killed_only_starting, matched_nothing,
+    rules, why_ineffective,
 };
 use super::{CheckBase, FaultImpact, Findings, deviation};
 use crate::saved::history::Injection;
@@ -52,28 +52,41 @@ fn missed_ports(base: &CheckBase, impact: &dyn FaultImpact, random: &str) -> Opt
     ))
 }
 
-/// Whether backoff explains the firings of a fault that matched nothing. The fault must have matched once. Each of its matches then
-/// excuses one miss, and so does each firing of another fault that dropped packets between the same nodes.
-fn are_misses_excused(base: &CheckBase, impact: &dyn FaultImpact, firings: &[&Injection]) -> bool {
-    let is_miss = |firing: &&&Injection| matched_nothing(firing, impact);
-    let (misses, matches): (Vec<&&Injection>, Vec<_>) = firings.iter().partition(is_miss);
-    if misses.is_empty() || matches.is_empty() {
-        return false;
-    }
-    let own = firings.iter().flat_map(|firing| rules(firing));
-    let links =
-        BTreeSet::from_iter(own.flat_map(|rule| [(&rule.from, &rule.to), (&rule.to, &rule.from)]));
-    let silences = |rule: &Rule| {
-        rule.what == LinkFault::Drop
-            && rule.ports.is_empty()
-            && links.contains(&(&rule.from, &rule.to))
+/// Whether a fault dropped packets, in either direction, on a link that `firing` targets.
+fn has_dropped_on_links_of(
+    other: &Injection,
+    firing: &Injection,
+    impact: &dyn FaultImpact,
+) -> bool {
+    let (from, to) = generation_range(other);
+    let is_shared = |link: &str| {
+        rules(firing).any(|rule| {
+            let mut directions = [(&*rule.from, &*rule.to), (&*rule.to, &*rule.from)].into_iter();
+            directions.any(|ends| link.split_once("->") == Some(ends))
+        })
     };
-    let drops = base.injections.iter().filter(|other| {
-        other.fault != firings[0].fault
-            && rules(other).any(silences)
-            && why_ineffective(base, other, impact).is_none()
-    });
-    misses.len() <= matches.len() + drops.count()
+    rules(other).any(|rule| rule.what == LinkFault::Drop)
+        && (impact.links_hit(other.fault, from, to).iter()).any(|(link, _)| is_shared(link))
+}
+
+/// Whether backoff explains the firings of a fault that matched nothing. The fault must have matched once. A miss is excused by
+/// another fault that began since the previous firing and dropped packets on its links, or else by one of its own matches.
+fn are_misses_excused(base: &CheckBase, impact: &dyn FaultImpact, firings: &[&Injection]) -> bool {
+    let (mut matches, mut unexcused, mut previous_us) = (0, 0, 0);
+    for firing in firings {
+        let since_previous = previous_us..=firing.begun_us();
+        previous_us = firing.begun_us();
+        if !matched_nothing(firing, impact) {
+            matches += 1;
+        } else if !base.injections.iter().any(|other| {
+            other.fault != firing.fault
+                && since_previous.contains(&other.begun_us())
+                && has_dropped_on_links_of(other, firing, impact)
+        }) {
+            unexcused += 1;
+        }
+    }
+    matches >= unexcused.max(1)
 }
 
 pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {

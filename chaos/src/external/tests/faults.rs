@@ -238,12 +238,14 @@ fn half_of_the_firings_of_a_link_fault_may_find_its_links_silent() {
 fn the_drops_of_another_fault_excuse_silence_only_on_the_same_link() {
     let duplicate = LinkFault::Duplicate { copies: 2 };
     // Three firings of f1 alternate with three of f2, which resets s2->s1.
+    // The ranges are the firings that match.
     for (receiver, what, f1_matches, f2_matches, expected) in [
-        ("s2", LinkFault::Drop, 3, 1, Outcome::Holds),
-        ("s2", LinkFault::Drop, 3, 0, Outcome::Inconclusive),
-        ("s2", LinkFault::Drop, 1, 1, Outcome::Inconclusive),
-        ("s3", LinkFault::Drop, 3, 1, Outcome::Inconclusive),
-        ("s2", duplicate, 3, 1, Outcome::Inconclusive),
+        ("s2", LinkFault::Drop, 1..4, 1..2, Outcome::Holds),
+        ("s2", LinkFault::Drop, 1..4, 0..0, Outcome::Inconclusive),
+        ("s2", LinkFault::Drop, 1..2, 1..2, Outcome::Inconclusive),
+        ("s2", LinkFault::Drop, 3..4, 3..4, Outcome::Inconclusive),
+        ("s3", LinkFault::Drop, 1..4, 1..2, Outcome::Inconclusive),
+        ("s2", duplicate, 1..4, 1..2, Outcome::Inconclusive),
     ] {
         let mut run = append_run(0..0);
         let faults = [
@@ -274,7 +276,7 @@ fn the_drops_of_another_fault_excuse_silence_only_on_the_same_link() {
                 let Line::Action(line) = line else { continue };
                 (line.fault, line.firing) = (rule.id.clone(), firing);
             }
-            if firing <= *matches {
+            if matches.contains(&firing) {
                 run.lines.push(Line::Hits(LinkHits {
                     at_us: 310_000 + start * 20_000,
                     generation: start,
@@ -288,11 +290,10 @@ fn the_drops_of_another_fault_excuse_silence_only_on_the_same_link() {
             times: 3,
             ..fault(parse_spec("pause: servers"))
         }));
-        assert_eq!(
-            outcome(&run.check(), "faults-bit"),
-            Some(expected),
-            "{faults:?}"
-        );
+        let result = run.check();
+        assert_eq!(outcome(&result, "faults-bit"), Some(expected), "{faults:?}");
+        let is_f2_reported = result.reason_texts().concat().contains("f2, firing");
+        assert_eq!(is_f2_reported, expected != Outcome::Holds, "{faults:?}");
     }
 }
 
