@@ -69,24 +69,33 @@ fn has_dropped_on_links_of(
         && (impact.links_hit(other.fault, from, to).iter()).any(|(link, _)| is_shared(link))
 }
 
-/// Whether backoff explains the firings of a fault that matched nothing. The fault must have matched once. A miss is excused by
-/// another fault that began since the previous firing and dropped packets on its links, or else by one of its own matches.
+/// Whether backoff explains the firings of a fault that matched nothing. The fault must have matched once, and each match excuses one
+/// miss. A miss does not count if it follows a firing of another fault that has dropped packets on its links since the last match. That
+/// firing may have missed too; the other fault's own count then bounds the silence.
 fn are_misses_excused(base: &CheckBase, impact: &dyn FaultImpact, firings: &[&Injection]) -> bool {
-    let (mut matches, mut unexcused, mut previous_us) = (0, 0, 0);
+    let (mut matches, mut misses) = (0, 0);
+    let (mut previous_us, mut matched_us) = (0, 0);
     for firing in firings {
-        let since_previous = previous_us..=firing.begun_us();
-        previous_us = firing.begun_us();
-        if !matched_nothing(firing, impact) {
+        let now_us = firing.begun_us();
+        let others_since = |since_us: u64| {
+            base.injections.iter().filter(move |other| {
+                other.fault != firing.fault && (since_us..=now_us).contains(&other.begun_us())
+            })
+        };
+        if matched_nothing(firing, impact) {
+            let follows_drops = others_since(previous_us).any(|recent| {
+                others_since(matched_us).any(|other| {
+                    other.fault == recent.fault && has_dropped_on_links_of(other, firing, impact)
+                })
+            });
+            misses += u32::from(!follows_drops);
+        } else {
             matches += 1;
-        } else if !base.injections.iter().any(|other| {
-            other.fault != firing.fault
-                && since_previous.contains(&other.begun_us())
-                && has_dropped_on_links_of(other, firing, impact)
-        }) {
-            unexcused += 1;
+            matched_us = now_us;
         }
+        previous_us = now_us;
     }
-    matches >= unexcused.max(1)
+    matches >= misses.max(1)
 }
 
 pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {

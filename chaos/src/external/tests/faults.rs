@@ -237,22 +237,22 @@ fn half_of_the_firings_of_a_link_fault_may_find_its_links_silent() {
 #[test]
 fn the_drops_of_another_fault_excuse_silence_only_on_the_same_link() {
     let duplicate = LinkFault::Duplicate { copies: 2 };
-    // Three firings of f1 alternate with three of f2, which resets s2->s1.
+    // Four firings of f1 alternate with four of f2, which resets s2->s1.
     // The ranges are the firings that match.
     for (receiver, what, f1_matches, f2_matches, expected) in [
-        ("s2", LinkFault::Drop, 1..4, 1..2, Outcome::Holds),
-        ("s2", LinkFault::Drop, 1..4, 0..0, Outcome::Inconclusive),
-        ("s2", LinkFault::Drop, 1..2, 1..2, Outcome::Inconclusive),
-        ("s2", LinkFault::Drop, 3..4, 3..4, Outcome::Inconclusive),
-        ("s3", LinkFault::Drop, 1..4, 1..2, Outcome::Inconclusive),
-        ("s2", duplicate, 1..4, 1..2, Outcome::Inconclusive),
+        ("s2", LinkFault::Drop, 1..5, 1..2, Outcome::Holds),
+        ("s2", LinkFault::Drop, 1..3, 1..2, Outcome::Holds),
+        ("s2", LinkFault::Drop, 1..5, 0..0, Outcome::Inconclusive),
+        ("s2", LinkFault::Drop, 3..5, 3..4, Outcome::Inconclusive),
+        ("s3", LinkFault::Drop, 1..5, 1..2, Outcome::Inconclusive),
+        ("s2", duplicate, 1..5, 1..2, Outcome::Inconclusive),
     ] {
         let mut run = append_run(0..0);
         let faults = [
             (Rule::new("f1", "s1", receiver, what), f1_matches),
             (Rule::new("f2", "s2", "s1", LinkFault::Reset), f2_matches),
         ];
-        for (turn, (rule, matches)) in (0..6).zip(faults.iter().cycle()) {
+        for (turn, (rule, matches)) in (0..8).zip(faults.iter().cycle()) {
             let (first, firing) = (run.lines.len(), turn / 2 + 1);
             let (link, start) = (
                 format!("{}->{}", rule.from, rule.to),
@@ -287,7 +287,7 @@ fn the_drops_of_another_fault_excuse_silence_only_on_the_same_link() {
         }
         run.plan.faults = Vec::from_iter(faults.iter().map(|(rule, _)| Fault {
             id: rule.id.clone(),
-            times: 3,
+            times: 4,
             ..fault(parse_spec("pause: servers"))
         }));
         let result = run.check();
