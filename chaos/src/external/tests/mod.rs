@@ -17,6 +17,7 @@ mod invariance;
 mod joins;
 mod keys;
 mod limits;
+mod link_faults;
 mod omitted_faults;
 mod outages;
 mod reading;
