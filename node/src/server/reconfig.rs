@@ -36,6 +36,11 @@ impl Server {
     /// this server to join is also persisted.
     pub fn request_change(&mut self, now: Duration, change: MembershipChange) {
         let now = self.advance_clock(now);
+        self.register_change(now, change);
+    }
+
+    /// [`Server::request_change`] at a monotonic time, which must not be taken for a reading of the host's clock.
+    pub(super) fn register_change(&mut self, now: Duration, change: MembershipChange) {
         let joins = self.own_join();
         let is_for_another = matches!(change, MembershipChange::Join { .. }) && change != joins;
         if is_for_another || self.reconfig.pending.len() >= MAX_PENDING_CHANGES {

@@ -126,3 +126,12 @@ fn loss_of_majority_is_reported_after_the_timeout() {
         "{waited:?}"
     );
 }
+
+#[test]
+fn a_membership_request_lets_no_time_pass_after_the_clock_went_back() {
+    let (mut node, _) = TestServer::with_ann(&MemoryDisk::new(), 0);
+    let ahead = Duration::from_secs(3600);
+    node.server.tick(ahead);
+    node.client(ClientMessage::Wish(node.server.own_join()));
+    assert_eq!(node.server.clock.at(Duration::ZERO), ahead);
+}
