@@ -6,7 +6,7 @@ system: postgres
 workload: set
 cluster: {servers: 2}
 traffic:
-  - {at: 0s, for: 24s, load: {clients: 4, rate: 100/s}}
+  - {at: 0s, for: 45s, load: {clients: 4, rate: 100/s}}   # outlasts a slow backup and recovery
 faults:
   - {at: 2s, do: {backup: leader}, name: nightly}
   - {at: 6s, wipe: servers}
