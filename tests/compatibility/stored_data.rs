@@ -2,6 +2,7 @@
 //! fixtures.
 
 mod release_1879b1c5;
+mod release_18a54390;
 mod release_49266763;
 mod release_522dd801;
 mod release_819984cc;
@@ -94,7 +95,16 @@ fn checks(result: &Value) -> Vec<(&Value, &Value)> {
 /// Starts the cluster `old` that a release left, sends a chat message, and checks the servers' logs.
 fn assert_chat_resumes(commit: &str, servers: &[&str], in_the_log: &[&str]) {
     let workdir = unpack_release(commit);
-    workdir.run(&["up", "chat.yaml", "-d"]).expect_code(0);
+    assert_cluster_resumes(&workdir, ("chat.yaml", "old"), servers, in_the_log);
+}
+
+fn assert_cluster_resumes(
+    workdir: &Workdir,
+    (plan, name): (&str, &str),
+    servers: &[&str],
+    in_the_log: &[&str],
+) {
+    workdir.run(&["up", plan, "-d"]).expect_code(0);
     let mut chat = workdir
         .command(&["chat", "--name", "cleo"])
         .stdin(Stdio::piped())
@@ -113,10 +123,12 @@ fn assert_chat_resumes(commit: &str, servers: &[&str], in_the_log: &[&str]) {
     let names: Vec<&str> = names.filter(|name| name.starts_with('s')).collect();
     assert_eq!(names, servers, "{ps}");
     workdir.run(&["down"]).expect_code(0);
-    assert_no_processes(&workdir);
-    let compared = workdir.run(&["log", "compare", ".paxosctl/clusters/old"]);
-    compared.expect_code(0);
-    let first = format!(".paxosctl/clusters/old/{}", servers[0]);
+    assert_no_processes(workdir);
+    let dir = format!(".paxosctl/clusters/{name}");
+    if servers.len() > 1 {
+        workdir.run(&["log", "compare", &dir]).expect_code(0);
+    }
+    let first = format!("{dir}/{}", servers[0]);
     let dump = workdir.run(&["log", "dump", &first]).stdout;
     for expected in in_the_log.iter().chain(&["I am new here"]) {
         assert!(dump.contains(expected), "{expected} is not in {first}");
