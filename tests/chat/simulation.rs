@@ -109,6 +109,18 @@ fn simulated_run_reports_like_a_real_run() {
 }
 
 #[apply(fast!)]
+fn a_reset_does_not_delay_new_connections() {
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "plan.yaml",
+        "version: 1\ncluster: {servers: 3}\ntraffic: [{at: 0s, for: 3s, load: {clients: 2, rate: 40/s}}]\n\
+         faults: [{at: 500ms, for: 2s, reset: {link: \"servers <-> servers\"}}]\nexpect: {unavailable: {max: 1s}}\n",
+    );
+    let output = workdir.run(&["run", "--sim", "plan.yaml", "--runs", "20"]);
+    output.expect_code(0);
+}
+
+#[apply(fast!)]
 fn saved_simulation_works_with_check_report_and_export() {
     let workdir = workdir();
     workdir

@@ -7,6 +7,7 @@ use super::{LinkRules, Links, MessageKind, Rule, Side, Verdict};
 use paxosctl_faults::link::{LinkCount, LinkHolds};
 
 use crate::event::Event;
+use crate::ids::ServerId;
 
 /// The link rules of one node: those that act at this node, and its permanent rules.
 #[derive(Debug)]
@@ -131,11 +132,22 @@ impl NodeLinks {
         self.links.pass(Side::Receive, from, &self.node_name, kind)
     }
 
-    /// The delay of a handshake frame, which is never duplicated, or `None` if it is dropped.
+    /// The delay of a handshake frame, which is never duplicated, or `None` if it is dropped. Its connection is new, so
+    /// no reset applies to it.
     pub fn handshake(&mut self, side: Side, peer: &str) -> Option<Duration> {
+        let (me, kind) = (self.node_name.as_str(), MessageKind::Control);
         let verdict = match side {
-            Side::Send => self.on_send(peer, MessageKind::Control),
-            Side::Receive => self.on_receive(peer, MessageKind::Control),
+            Side::Send => {
+                // A server sends to a peer only on the connection that it has dialled, which may be older.
+                if [me, peer]
+                    .iter()
+                    .any(|name| name.parse::<ServerId>().is_err())
+                {
+                    self.links.connected(me, peer);
+                }
+                self.links.pass(Side::Send, me, peer, kind)
+            }
+            Side::Receive => self.on_receive(peer, kind),
         };
         verdict.copies().iter().min().copied()
     }
@@ -234,6 +246,20 @@ mod tests {
             node.reload(healthy),
             [counts, Event::Links { generation: 2 }]
         );
+    }
+
+    #[test]
+    fn a_reset_spares_an_accepted_connection_but_not_an_older_one_to_the_same_peer() {
+        for (peer, next) in [("s2", Verdict::Broken), ("ann", Verdict::Untouched)] {
+            let mut table = cut("f1");
+            let rule = &mut table.rules[0];
+            (rule.from, rule.to, rule.kinds) = ("s1".into(), peer.into(), Vec::new());
+            (rule.on, rule.what) = (Side::Send, LinkFault::Reset);
+            let mut listener = NodeLinks::new("s1", Vec::new());
+            listener.load(table);
+            assert_eq!(listener.handshake(Side::Send, peer), Some(Duration::ZERO));
+            assert_eq!(listener.on_send(peer, MessageKind::Control), next);
+        }
     }
 
     #[test]
