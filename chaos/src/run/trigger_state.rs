@@ -21,12 +21,16 @@ pub(super) struct Triggers {
     leader: Option<String>,
     /// Servers that are not ready now.
     pub unready: BTreeSet<String>,
+    /// Servers that have left the cluster, which no trigger waits for.
+    removed: BTreeSet<String>,
     /// For each server that an action took down, the time at which it was started again; [`u64::MAX`] until then.
     down_until_us: BTreeMap<String, u64>,
     /// The servers that each fault affected.
     affected: BTreeMap<String, BTreeSet<String>>,
     /// Faults whose last injection has been healed.
     finished: BTreeSet<String>,
+    /// Faults whose membership change is in progress, or has failed.
+    pub incomplete_changes: BTreeSet<String>,
     /// The time at which each fault's first injection began.
     pub injected: BTreeMap<String, Duration>,
     /// The triggers, by the index of their fault in the plan.
@@ -91,6 +95,10 @@ impl Triggers {
                 } else {
                     self.mark_unready(node);
                 }
+            }
+            NodeChange::Left { node, .. } => {
+                self.unready.remove(node);
+                self.removed.insert(node.clone());
             }
             _ => {}
         }
@@ -187,6 +195,9 @@ impl Triggers {
 
     fn mark_unready(&mut self, node: &str) {
         let server = server_of(node).to_owned();
+        if self.removed.contains(&server) {
+            return;
+        }
         for baseline in self.states.values_mut().flat_map(|it| &mut it.baseline) {
             baseline.ever_unready.insert(server.clone());
         }
@@ -218,6 +229,6 @@ impl Triggers {
     pub fn has_recovered_from(&self, fault: &str) -> bool {
         let affected = self.affected.get(fault);
         let is_ready = || affected.is_none_or(|affected| affected.is_disjoint(&self.unready));
-        self.is_finished(fault) && is_ready()
+        self.is_finished(fault) && is_ready() && !self.incomplete_changes.contains(fault)
     }
 }

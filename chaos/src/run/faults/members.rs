@@ -27,6 +27,10 @@ fn has_start(changes: &[NodeChange]) -> bool {
     (changes.iter()).any(|change| matches!(change, NodeChange::Started { .. }))
 }
 
+fn is_commit(change: &NodeChange) -> bool {
+    matches!(change, NodeChange::Joined { .. } | NodeChange::Left { .. })
+}
+
 impl Run<'_> {
     pub(super) fn change_members(
         &mut self,
@@ -40,17 +44,15 @@ impl Run<'_> {
             Some(reason) => (vec![NodeChange::noop(&server, reason)], None),
             None => self.execute(&action),
         };
-        let is_done = |change: &NodeChange| {
-            matches!(change, NodeChange::Joined { .. } | NodeChange::Left { .. })
-        };
+        (self.triggers.incomplete_changes).insert(cause.fault.clone());
         let is_over = changes
             .iter()
-            .any(|change| change.is_noop() || is_done(change));
+            .any(|change| change.is_noop() || is_commit(change));
         let is_begun = error.is_none() && !is_over;
         let resolved = vec![server.clone()];
         let line = self.line(cause, at_us, resolved, action, (changes, error));
         if !is_begun {
-            return self.record(line);
+            return self.record_change(line);
         }
         let is_starting = change != MembersChange::Remove && !has_start(&line.changes);
         let pending = PendingReconfig {
@@ -142,8 +144,15 @@ impl Run<'_> {
         if let Some(PendingReconfig { mut line, .. }) = pending {
             line.changes.extend(changes);
             line.done_us = micros(self.backend.now());
-            self.record(line);
+            self.record_change(line);
         }
+    }
+
+    fn record_change(&mut self, line: ActionLine) {
+        if line.changes.iter().any(is_commit) {
+            self.triggers.incomplete_changes.remove(&line.fault);
+        }
+        self.record(line);
     }
 
     /// Whether a membership change is in progress.
