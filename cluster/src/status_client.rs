@@ -11,12 +11,11 @@ use paxosctl_faults::ServerId;
 use paxosctl_faults::link::MessageKind;
 use paxosctl_node::ids::{ClientId, Slot};
 use paxosctl_node::io::address_text;
-use paxosctl_node::members::MembershipChange;
 use paxosctl_node::value::Value;
 use paxosctl_node::wire::frame::{decode, encode};
 use paxosctl_node::wire::{
-    ClientMessage, ClusterKey, FrameDecoder, FrameError, Hello, HelloResponse, MembersStatus,
-    PEER_LIMIT_BYTES, Role, ServerMessage, ServerStatus,
+    ClientMessage, ClusterKey, FrameDecoder, FrameError, Hello, HelloResponse, PEER_LIMIT_BYTES,
+    Role, ServerMessage, ServerStatus,
 };
 use serde::de::DeserializeOwned;
 
@@ -164,22 +163,6 @@ impl StatusClient {
         })
     }
 
-    /// The membership as the server knows it.
-    ///
-    /// # Errors
-    /// The server did not respond in time, or is too old to support the query.
-    pub fn members(&mut self) -> Result<MembersStatus, ObserverError> {
-        self.request(&ClientMessage::Members, members_in)
-    }
-
-    /// Requests a membership change. The response is that of [`StatusClient::members`].
-    ///
-    /// # Errors
-    /// Those of [`StatusClient::members`].
-    pub fn wish(&mut self, wish: MembershipChange) -> Result<MembersStatus, ObserverError> {
-        self.request(&ClientMessage::Wish(wish), members_in)
-    }
-
     /// Number of messages of each kind that the server's process has sent to each peer.
     ///
     /// # Errors
@@ -252,7 +235,10 @@ impl StatusClient {
     }
 
     /// Sends a request and returns the first message that is its response.
-    fn request<T>(
+    ///
+    /// # Errors
+    /// The server did not respond in time.
+    pub fn request<T>(
         &mut self,
         query: &ClientMessage,
         mut extract: impl FnMut(ServerMessage) -> Option<T>,
@@ -298,13 +284,6 @@ impl StatusClient {
                 },
             }
         }
-    }
-}
-
-fn members_in(response: ServerMessage) -> Option<MembersStatus> {
-    match response {
-        ServerMessage::Members(members) => Some(members),
-        _ => None,
     }
 }
 

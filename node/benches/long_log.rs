@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use paxosctl_node::ids::{Ballot, ClientId, ServerId, Slot};
 use paxosctl_node::io::RealDisk;
+use paxosctl_node::members::ServerList;
 use paxosctl_node::paxos::Sessions;
 use paxosctl_node::server::{Server, ServerInit};
 use paxosctl_node::value::{Command, Value};
@@ -194,6 +195,7 @@ fn open(dir: &Path) {
     let start = ServerInit {
         me: ServerId(1),
         servers: 3,
+        list: ServerList::founders(3),
         address: String::new(),
         first_leader: None,
         seed: 1,

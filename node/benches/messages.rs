@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use paxosctl_node::ids::{ClientId, ConnId, ServerId};
+use paxosctl_node::members::ServerList;
 use paxosctl_node::server::{Server, ServerInit};
 use paxosctl_node::value::Command;
 use paxosctl_node::wal::{Identity, Log, LogWriter, MemoryDisk};
@@ -110,6 +111,7 @@ fn start(id: ServerId) -> BenchResult<Node> {
     let start = ServerInit {
         me: id,
         servers: SERVERS,
+        list: ServerList::founders(SERVERS),
         address: format!("127.0.0.1:{id}"),
         first_leader: None,
         seed: incarnation,

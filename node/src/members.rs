@@ -1,8 +1,11 @@
 //! Cluster membership: the voting servers, each identified by the incarnation of its disk.
 //!
 //! The cluster is formed with s1 … sN. Each later change is a log value that holds the whole new membership, so the log
-//! shows who voted in which slot. `paxos/roster` explains from which slot on a change takes effect, and why that is
-//! safe.
+//! shows who voted in which slot. `paxos/voter_config` explains from which slot on a change takes effect, and why that
+//! is safe.
+
+mod list;
+mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,6 +13,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::ServerId;
+
+pub use list::ServerList;
+pub use view::{MemberReport, MembershipGoal, MembershipView};
 
 /// One version of the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -118,6 +118,8 @@ bugs! {
     WipedServerVotes = "wiped-server-votes",
     /// A server whose log was rolled back votes: its peers track its disk, but not its progress.
     OlderCopyVotes = "older-copy-votes",
+    /// A server with an empty or older disk asks only the founders about it, and not the servers that were added.
+    AddedServersIgnored = "added-servers-ignored",
 }
 
 impl fmt::Display for Bug {

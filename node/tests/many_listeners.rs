@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use paxosctl_node::ids::{ClientId, ConnId, ServerId};
+use paxosctl_node::members::ServerList;
 use paxosctl_node::server::{Output, Server, ServerInit};
 use paxosctl_node::value::Command;
 use paxosctl_node::wal::{Identity, Log, LogWriter, MemoryDisk};
@@ -31,6 +32,7 @@ impl SingleServer {
         let start = ServerInit {
             me,
             servers: 1,
+            list: ServerList::founders(1),
             address: "127.0.0.1:21001".into(),
             first_leader: None,
             seed: 1,

@@ -64,7 +64,7 @@ fn start(workdir: &Workdir, more: &[&str]) -> (Child, SocketAddr) {
     let port = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = port.local_addr().expect("an address");
     drop(port);
-    let members = format!("s1={address},s2=192.0.2.1:2,s3=192.0.2.1:3");
+    let members = format!("s1={address},s2=127.0.0.1:2,s3=127.0.0.1:3");
     let dir = workdir.path().join("s1");
     let mut arguments = vec!["node", "server", "--dir", dir.to_str().expect("text")];
     arguments.extend(["--cluster", "ab", "--id", "1", "--members", &members]);

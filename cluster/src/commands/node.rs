@@ -8,7 +8,9 @@ use std::path::PathBuf;
 use nix::sys::stat::{Mode, umask};
 use paxosctl_faults::ServerId;
 use paxosctl_node::ids::ClientId;
-use paxosctl_node::io::{self, BalancerConfig, ClientConfig, ClientWork, OnDamage, ServerConfig};
+use paxosctl_node::io::{
+    self, BalancerConfig, ClientConfig, ClientWork, OnDamage, ServerAddresses, ServerConfig,
+};
 use paxosctl_node::planted::{self, UnknownBug};
 use paxosctl_node::wire::ClusterKey;
 
@@ -76,7 +78,7 @@ pub(super) fn lower(args: NodeCommand) -> Result<NodeRequest, Failure> {
                 cluster: key(&server.node)?,
                 server: id,
                 servers: server.servers.unwrap_or(server.members.len() as u16),
-                places: server.members.into_iter().collect(),
+                places: ServerAddresses::from_iter(server.members).into(),
                 balancer: server.balancer,
                 dir: server.node.dir.clone(),
                 first_leader: server.first_leader,

@@ -1,6 +1,6 @@
 //! The balancer process: runs the [`Balancer`] state machine on a TCP listener.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -17,7 +17,7 @@ use super::serve_conn::{ConnContext, ConnEvent, serve_conn};
 use super::{BalancerConfig, NodeError, links, peer_addresses};
 use crate::balancer::{Balancer, Config, Timing};
 use crate::event::Event;
-use crate::ids::{ConnId, ServerId};
+use crate::ids::ConnId;
 use crate::wire::frame;
 use crate::wire::{BalancerMessage, BalancerResponse, Hello};
 
@@ -71,8 +71,8 @@ async fn serve(
         timing: Timing::default(),
     });
     let find_servers = || {
-        let addresses = peer_addresses::load(&config.dir, reporter)?;
-        Some(addresses.into_keys().collect::<BTreeSet<ServerId>>())
+        let table = peer_addresses::load(&config.dir, reporter)?;
+        Some(table.list().servers)
     };
     if let Some(servers) = find_servers() {
         balancer.set_servers(Duration::ZERO, servers);

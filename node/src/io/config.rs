@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::ServerAddresses;
+use super::AddressTable;
 use crate::client::ChatLoad;
 use crate::ids::{ClientId, ServerId};
 use crate::net_faults::Mode;
@@ -25,7 +25,7 @@ pub struct ServerConfig {
     /// Initial cluster size: the cluster was formed with s1 … sN.
     pub servers: u16,
     /// Addresses of all servers, including this one. `places.json` overrides them.
-    pub places: ServerAddresses,
+    pub places: AddressTable,
     pub balancer: SocketAddr,
     pub dir: PathBuf,
     /// The server that campaigns first in a new cluster, so that tests and plans can name the leader.

@@ -41,7 +41,7 @@ pub use links::LINKS_FILE;
 pub use machine::MACHINE_FILE;
 pub use net::address_text;
 pub use open_log::set_log_aside;
-pub use peer_addresses::{ADDRESSES_FILE, ServerAddresses, addresses_json};
+pub use peer_addresses::{ADDRESSES_FILE, AddressTable, ServerAddresses};
 #[doc(hidden)]
 pub use process::RELOAD_SIGNAL;
 pub use real_disk::RealDisk;

@@ -60,16 +60,11 @@ pub fn open_log(
         &dir,
         identity,
         LogLimits::default(),
-        may_repair(config),
+        config.on_damage == OnDamage::Repair && config.places.list().can_restore(config.server),
         &mut rand::random,
         &mut report,
     )?;
     Ok(opened)
-}
-
-/// Whether a corrupt WAL may be set aside. A single server has no peer to catch up from.
-pub fn may_repair(config: &ServerConfig) -> bool {
-    config.on_damage == OnDamage::Repair && config.places.len() > 1
 }
 
 /// Durably renames the WAL in a server's directory to `prefix` and the next free number. A crash in between leaves the
@@ -129,7 +124,8 @@ mod tests {
             servers: 3,
             places: (1..=3)
                 .map(|id| (ServerId(id), ([127, 0, 0, 1], id).into()))
-                .collect(),
+                .collect::<crate::io::ServerAddresses>()
+                .into(),
             balancer: ([127, 0, 0, 1], 2).into(),
             dir: dir.to_owned(),
             first_leader: None,
@@ -232,7 +228,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut alone = config(dir.path(), OnDamage::Repair);
         alone.servers = 1;
-        alone.places.retain(|server, _| server.0 == 1);
+        alone.places.addresses.retain(|server, _| server.0 == 1);
         drop(open(&alone).unwrap());
         let file = dir.path().join("log/00000001.log");
         let mut bytes = fs::read(&file).unwrap();

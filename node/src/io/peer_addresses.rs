@@ -1,7 +1,7 @@
 //! Server addresses. Membership changes while a node runs, so a file in its directory overrides its command line:
-//! `{"servers": {"s1": "127.0.0.1:7001", …}}`.
+//! `{"servers": {"s1": "127.0.0.1:7001", …}, "joining": ["s4"]}`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::reporter::Reporter;
 use super::rule_file;
 use crate::ids::ServerId;
+use crate::members::ServerList;
 
 /// Name of the address file in a node's directory.
 pub const ADDRESSES_FILE: &str = "places.json";
@@ -17,24 +18,51 @@ pub const ADDRESSES_FILE: &str = "places.json";
 /// Listening address of every server in the cluster.
 pub type ServerAddresses = BTreeMap<ServerId, SocketAddr>;
 
+/// The contents of the address file.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AddressTable {
+    pub addresses: ServerAddresses,
+    /// The servers whose addition is unfinished.
+    pub joining: BTreeSet<ServerId>,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct AddressFile {
     servers: BTreeMap<String, SocketAddr>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    joining: Vec<String>,
 }
 
-/// Serializes the addresses in the format of the address file.
-pub fn addresses_json(addresses: &ServerAddresses) -> Vec<u8> {
-    let servers = addresses.iter();
-    let servers = servers.map(|(server, &address)| (server.to_string(), address));
-    let table = AddressFile {
-        servers: servers.collect(),
-    };
-    serde_json::to_vec(&table).expect("a table of addresses is JSON")
+impl AddressTable {
+    pub(super) fn list(&self) -> ServerList {
+        ServerList {
+            servers: self.addresses.keys().copied().collect(),
+            joining: self.joining.clone(),
+        }
+    }
+
+    /// Serializes the table in the format of the address file.
+    pub fn to_json(&self) -> Vec<u8> {
+        let servers = self.addresses.iter();
+        let servers = servers.map(|(server, &address)| (server.to_string(), address));
+        let file = AddressFile {
+            servers: servers.collect(),
+            joining: self.joining.iter().map(ServerId::to_string).collect(),
+        };
+        serde_json::to_vec(&file).expect("a table of addresses is JSON")
+    }
+}
+
+impl From<ServerAddresses> for AddressTable {
+    fn from(addresses: ServerAddresses) -> AddressTable {
+        let joining = BTreeSet::new();
+        AddressTable { addresses, joining }
+    }
 }
 
 /// Loads the address file. Returns `None` if it is missing or invalid; an invalid file is logged.
-pub fn load(dir: &Path, reporter: Reporter) -> Option<ServerAddresses> {
+pub fn load(dir: &Path, reporter: Reporter) -> Option<AddressTable> {
     read(dir).unwrap_or_else(|reason| {
         reporter.log(format_args!(
             "{reason}; this node keeps the previous server addresses"
@@ -43,21 +71,23 @@ pub fn load(dir: &Path, reporter: Reporter) -> Option<ServerAddresses> {
     })
 }
 
-fn read(dir: &Path) -> Result<Option<ServerAddresses>, String> {
+fn read(dir: &Path) -> Result<Option<AddressTable>, String> {
     let path = dir.join(ADDRESSES_FILE);
-    let Some(AddressFile { servers }) = rule_file::read(&path)? else {
+    let Some(AddressFile { servers, joining }) = rule_file::read(&path)? else {
         return Ok(None);
     };
-    let named = servers.into_iter();
-    let addresses = named.map(|(name, address)| Ok((name.parse()?, address)));
-    let addresses: Result<ServerAddresses, String> = addresses.collect();
-    match addresses {
-        Ok(addresses) if addresses.is_empty() => {
-            Err(format!("{}: it names no server", path.display()))
-        }
-        Ok(addresses) => Ok(Some(addresses)),
-        Err(error) => Err(format!("{}: {error}", path.display())),
+    if servers.is_empty() {
+        return Err(format!("{}: it names no server", path.display()));
     }
+    let parse = |name: &String| {
+        let server = name.parse::<ServerId>();
+        server.map_err(|error| format!("{}: {error}", path.display()))
+    };
+    let addresses = (servers.iter()).map(|(name, &address)| Ok((parse(name)?, address)));
+    Ok(Some(AddressTable {
+        addresses: addresses.collect::<Result<_, String>>()?,
+        joining: joining.iter().map(parse).collect::<Result<_, _>>()?,
+    }))
 }
 
 #[cfg(test)]
@@ -74,8 +104,12 @@ mod tests {
         let addresses =
             ServerAddresses::from([(ServerId(1), address(7001)), (ServerId(4), address(7004))]);
         let write = |bytes: &[u8]| fs::write(dir.path().join(ADDRESSES_FILE), bytes).unwrap();
-        write(&addresses_json(&addresses));
-        assert_eq!(read(dir.path()), Ok(Some(addresses)));
+        for joining in [BTreeSet::new(), BTreeSet::from([ServerId(4)])] {
+            let addresses = addresses.clone();
+            let table = AddressTable { addresses, joining };
+            write(&table.to_json());
+            assert_eq!(read(dir.path()), Ok(Some(table)));
+        }
         for (invalid, reason) in [
             (r#"{"servers": {}}"#, "it names no server"),
             (

@@ -21,7 +21,7 @@ use super::process::{self, ControlSignal, ControlSignals};
 use super::queue_budget::QueueBudget;
 use super::reporter::Reporter;
 use super::serve_conn::{ConnContext, ConnEvent, serve_conn};
-use super::{NodeError, ServerAddresses, ServerConfig, links, peer_addresses};
+use super::{AddressTable, NodeError, ServerConfig, links, peer_addresses};
 use crate::event::Event;
 use crate::ids::{ConnId, ServerId};
 use crate::net_faults::{MessageKind, NodeLinks};
@@ -123,6 +123,7 @@ async fn serve(
         ServerInit {
             me,
             servers: config.servers,
+            list: config.places.list(),
             address: address.to_string(),
             first_leader: config.first_leader,
             seed: config.seed,
@@ -155,7 +156,7 @@ async fn serve(
             title: me.to_string(),
             cluster: config.cluster,
         },
-        config.places.keys().copied().collect(),
+        config.places.addresses.keys().copied().collect(),
         filter.clone(),
         reporter,
     );
@@ -208,8 +209,8 @@ async fn serve(
                 ControlSignal::Stop => server.drain(machine.now()),
                 ControlSignal::Reload => {
                     // Load the addresses first, because loading the link rules is reported as an event.
-                    if let Some(addresses) = peer_addresses::load(&dir, reporter) {
-                        server_io.set_servers(&mut server, &addresses);
+                    if let Some(table) = peer_addresses::load(&dir, reporter) {
+                        server_io.set_servers(&mut server, &table);
                     }
                     links::reload(&filter, &dir, reporter);
                     machine.reload();
@@ -249,10 +250,10 @@ async fn serve(
 }
 
 fn own_address(config: &ServerConfig) -> Result<SocketAddr, NodeError> {
-    let address = config.places.get(&config.server);
+    let address = config.places.addresses.get(&config.server);
     address.copied().ok_or_else(|| NodeError::NotAMember {
         server: config.server,
-        members: config.places.keys().copied().collect(),
+        members: config.places.addresses.keys().copied().collect(),
     })
 }
 
@@ -278,11 +279,11 @@ struct ServerIo {
 
 impl ServerIo {
     /// Applies a new set of servers and their addresses.
-    fn set_servers(&mut self, server: &mut Server, addresses: &ServerAddresses) {
-        self.admission
-            .set_known_servers(addresses.keys().copied().collect());
-        self.peers.set_addresses(addresses);
-        server.set_reachable(addresses.keys().copied().collect());
+    fn set_servers(&mut self, server: &mut Server, table: &AddressTable) {
+        let list = table.list();
+        self.admission.set_known_servers(list.servers.clone());
+        self.peers.set_addresses(&table.addresses);
+        server.set_servers(list);
     }
 
     /// Feeds an input to the state machine. `now` is the server's clock and `true_now` the real time since its start.

@@ -10,6 +10,7 @@ use crate::ids::Slot;
 use crate::members::{Members, Voter};
 use crate::planted::{self, Bug};
 use crate::value::Value;
+use crate::wal::Record;
 
 impl Replica {
     /// Proposes a new membership. Returns false and does nothing if this replica is not the leader, would remove
@@ -41,6 +42,21 @@ impl Replica {
         let slot = leading.next;
         self.propose_value(slot, Value::Members(Arc::new(members)));
         true
+    }
+
+    /// Begins an empty log with a change to `members`, and with no-ops in the slots in which the founders would vote.
+    /// Nothing else may ever have been chosen in this cluster.
+    pub fn bootstrap(&mut self, members: Members) {
+        let mut change = Some(Value::Members(Arc::new(members)));
+        for slot in (1..=self.config.limits.window_slots).map(Slot) {
+            let value = change.take().unwrap_or(Value::Noop);
+            self.outbox.persist(Record::Learned {
+                slot,
+                value: value.clone(),
+            });
+            self.choose(slot, value);
+        }
+        self.after_reconfig();
     }
 
     /// Whether a majority of `members` is responsive or about to join. Removing a healthy server while others are

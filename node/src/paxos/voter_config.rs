@@ -144,6 +144,11 @@ impl VoterConfig {
         Some(Slot(last.from.0 - 1))
     }
 
+    /// The first slot in which the latest configuration votes.
+    pub fn latest_from(&self) -> Slot {
+        self.eras.last().map_or(Slot(1), |epoch| epoch.from)
+    }
+
     /// Whether the server votes in some open slot.
     pub fn is_voter(&self, server: ServerId) -> bool {
         self.eras.iter().any(|epoch| epoch.voters.contains(server))

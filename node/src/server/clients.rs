@@ -73,7 +73,7 @@ impl Server {
                 self.respond(conn, ServerMessage::Members(status));
             }
             ClientMessage::Wish(wish) => {
-                self.register_change(now, wish);
+                self.request_change(now, wish);
                 let status = self.members_status();
                 self.respond(conn, ServerMessage::Members(status));
             }

@@ -14,6 +14,8 @@ use crate::wire::PeerMessage;
 pub struct PendingWrites {
     last_write: u64,
     waiting: VecDeque<PendingWrite>,
+    /// The chosen index that is durable.
+    chosen: Slot,
 }
 
 #[derive(Debug)]
@@ -36,6 +38,18 @@ pub struct WriteEffects {
 }
 
 impl PendingWrites {
+    /// `chosen` is the chosen index of the recovered log.
+    pub fn new(chosen: Slot) -> PendingWrites {
+        PendingWrites {
+            chosen,
+            ..PendingWrites::default()
+        }
+    }
+
+    pub fn durable_chosen(&self) -> Slot {
+        self.chosen
+    }
+
     /// Numbers a write of `records`, and holds `send` until it is durable.
     pub fn write(
         &mut self,
@@ -78,7 +92,11 @@ impl PendingWrites {
         self.waiting
             .front()
             .filter(|waiting| waiting.write <= write)?;
-        self.waiting.pop_front().map(|waiting| waiting.released)
+        let released = self.waiting.pop_front()?.released;
+        if let Some(Event::ChosenOnDisk { upto }) = released.events.last() {
+            self.chosen = self.chosen.max(*upto);
+        }
+        Some(released)
     }
 
     pub fn is_idle(&self) -> bool {
@@ -86,7 +104,7 @@ impl PendingWrites {
     }
 }
 
-/// The events to log once `records` are durable.
+/// The events to log once `records` are durable. The chosen index comes last.
 fn events_for(records: &[Record]) -> Vec<Event> {
     let mut events = Vec::new();
     let mut chosen = Slot(0);

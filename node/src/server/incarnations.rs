@@ -6,6 +6,9 @@
 //! disk. A peer that remembers another incarnation never confirms the new incarnation, and one such peer is enough: the
 //! replaced incarnation had been confirmed by all peers before it first voted.
 //!
+//! An empty log names no member, so the peers are those of the operator's [`ServerList`]. The founders form a cluster
+//! in this way only while they are its only members; `bootstrap` handles any other list.
+//!
 //! Every server records each peer under the first incarnation that it sees, and trusts no other: neither its votes nor
 //! its claims about membership. A non-voter does the same, so that it knows which peers it may learn from.
 //!
@@ -18,7 +21,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::ServerId;
-use crate::members::{self, Members, Voter};
+use crate::members::{self, Members, ServerList, Voter};
 use crate::planted::{self, Bug};
 use crate::wal::{Member, Record};
 use crate::wire::PeerMessage;
@@ -30,7 +33,9 @@ pub struct Membership {
     /// Size of the initial cluster.
     servers: u16,
     incarnation: u64,
-    peers: Vec<ServerId>,
+    peers: BTreeSet<ServerId>,
+    /// Whether this server is a founder, and neither its log nor its list shows a change of members.
+    is_founding: bool,
     /// The peers' incarnations, durable or being written.
     known: BTreeMap<ServerId, u64>,
     /// Peers that have confirmed, under their known incarnation, that they have this server's incarnation on disk.
@@ -64,8 +69,8 @@ pub struct MembershipEffects {
 
 impl Membership {
     /// `members`, `formed` and `lost` are recovered from disk, and are empty or false in a new directory. `lost` means
-    /// that some or all votes are missing. The cluster was formed with s1 … s`servers`; a later server does not vote
-    /// until the log names it.
+    /// that some or all votes are missing. The cluster was formed with s1 … s`servers`. No cluster forms before
+    /// [`Membership::set_peers`].
     pub fn new(
         me: ServerId,
         servers: u16,
@@ -78,10 +83,8 @@ impl Membership {
             me,
             servers,
             incarnation,
-            peers: (1..=servers)
-                .map(ServerId)
-                .filter(|&server| server != me)
-                .collect(),
+            peers: BTreeSet::new(),
+            is_founding: false,
             known: members
                 .iter()
                 .map(|member| (member.server, member.incarnation))
@@ -90,11 +93,24 @@ impl Membership {
             learn_sources: BTreeMap::new(),
             // A lost log always bars the server: if all logs of a cluster were lost, no peer would remember the old
             // incarnation.
-            state: match (lost || me.0 > servers && !formed, formed) {
+            state: match (lost, formed) {
                 (true, _) => VotingState::Barred,
                 (false, true) => VotingState::Voting,
                 (false, false) => VotingState::Forming,
             },
+        }
+    }
+
+    /// Sets the peers: the listed servers, and the members after the log's latest change, if there was one.
+    pub fn set_peers(&mut self, list: &ServerList, changed: Option<&Members>) {
+        let logged = changed.into_iter().flat_map(Members::servers);
+        self.peers = list.servers.iter().copied().chain(logged).collect();
+        self.peers.remove(&self.me);
+        self.is_founding = changed.is_none()
+            && self.me.0 <= self.servers
+            && list.members().eq((1..=self.servers).map(ServerId));
+        if list.joining.contains(&self.me) {
+            self.cancel_formation();
         }
     }
 
@@ -135,7 +151,6 @@ impl Membership {
 
     /// Adopts the incarnations that the log names. Returns the members whose incarnation is new or has changed.
     pub fn adopt(&mut self, members: &Members) -> Vec<Member> {
-        self.peers = members.servers().filter(|&peer| peer != self.me).collect();
         let mut changed = Vec::new();
         for voter in members.seats.iter().filter(|voter| voter.server != self.me) {
             if self.known.insert(voter.server, voter.incarnation) != Some(voter.incarnation) {
@@ -156,6 +171,21 @@ impl Membership {
     /// Whether this server has been barred from voting.
     pub fn is_barred(&self) -> bool {
         self.state == VotingState::Barred
+    }
+
+    /// Whether this server does not know yet whether its disk is a member's.
+    pub fn is_forming(&self) -> bool {
+        self.state == VotingState::Forming
+    }
+
+    /// Whether this server may yet have to start a cluster whose members are not the founders.
+    pub fn needs_bootstrap(&self) -> bool {
+        self.is_forming() && !self.is_founding
+    }
+
+    /// Whether this server can vouch for a peer's log: it is a member, or is forming a cluster with the other founders.
+    pub fn is_witness(&self) -> bool {
+        !self.is_barred() && !self.needs_bootstrap()
     }
 
     /// Stops waiting for peers to form a new cluster.
@@ -248,9 +278,9 @@ impl Membership {
             ..MembershipEffects::default()
         };
         // A peer that lost its own disk is no witness, and an incarnation that all peers confirmed cannot be barred
-        // this way.
+        // this way. A peer that knows no disk under this id reports 0.
         let believed = self.trusts_votes(peer, incarnation)
-            && remembered != self.incarnation
+            && ![0, self.incarnation].contains(&remembered)
             && self.state == VotingState::Forming;
         if believed {
             self.state = VotingState::Barred;
@@ -279,7 +309,8 @@ impl Membership {
     /// Returns `Record::Formed` once all peers have confirmed; the server may vote when it is durable. Call this after
     /// every message, and once at startup for a single-server cluster.
     pub fn form_if_complete(&mut self) -> Option<Record> {
-        let complete = self.state == VotingState::Forming
+        let complete = self.is_forming()
+            && self.is_founding
             && self
                 .peers
                 .iter()
@@ -309,8 +340,13 @@ mod tests {
     const S2: ServerId = ServerId(2);
     const S3: ServerId = ServerId(3);
 
+    fn among_founders(mut membership: Membership) -> Membership {
+        membership.set_peers(&ServerList::founders(membership.servers), None);
+        membership
+    }
+
     fn new_server() -> Membership {
-        Membership::new(S1, 3, 11, &[], false, false)
+        among_founders(Membership::new(S1, 3, 11, &[], false, false))
     }
 
     fn member(server: ServerId, incarnation: u64) -> Record {
@@ -397,7 +433,7 @@ mod tests {
         assert!(veteran.trusts_votes(S3, 33));
         assert!(!veteran.trusts_votes(S3, 34));
 
-        let mut wiped = Membership::new(S3, 3, 34, &[], false, false);
+        let mut wiped = among_founders(Membership::new(S3, 3, 34, &[], false, false));
         let outcome = wiped.on_stranger(S1, 11, 33);
         assert!(outcome.barred.is_some());
         assert_eq!(
@@ -421,27 +457,50 @@ mod tests {
     /// This holds even if no peer remembers anything, because all of them may have lost their logs.
     #[test]
     fn a_server_that_lost_its_log_never_votes() {
-        let mut lost = Membership::new(S1, 3, 11, &[], false, true);
+        let mut lost = among_founders(Membership::new(S1, 3, 11, &[], false, true));
         for (peer, incarnation) in [(S2, 22), (S3, 33)] {
             lost.on_introduce(peer, incarnation);
             lost.on_remembered(peer, incarnation, 11);
         }
         assert_eq!(lost.form_if_complete(), None);
         assert!(!lost.is_voting() && lost.trusts_votes(S2, 22));
-        let mut alone = Membership::new(S1, 1, 11, &[], false, true);
+        let mut alone = among_founders(Membership::new(S1, 1, 11, &[], false, true));
         assert_eq!(alone.form_if_complete(), None);
     }
 
     #[test]
     fn a_later_server_votes_once_the_log_named_it() {
-        let later = |formed| Membership::new(ServerId(4), 3, 44, &[], formed, false);
+        let list = ServerList {
+            joining: [ServerId(4)].into(),
+            ..ServerList::founders(4)
+        };
+        let later = |formed| {
+            let mut later = Membership::new(ServerId(4), 3, 44, &[], formed, false);
+            later.set_peers(&list, None);
+            later
+        };
         assert!(later(false).is_barred());
         assert!(later(true).is_voting());
     }
 
     #[test]
+    fn founders_wait_for_a_joining_server_and_form_no_cluster_beside_a_member() {
+        for (joining, formed) in [(vec![S2], Some(Record::Formed)), (vec![], None)] {
+            let list = ServerList {
+                joining: joining.into_iter().collect(),
+                ..ServerList::founders(2)
+            };
+            let mut founder = Membership::new(S1, 1, 11, &[], false, false);
+            founder.set_peers(&list, None);
+            assert_eq!(founder.form_if_complete(), None);
+            founder.on_remembered(S2, 22, 11);
+            assert_eq!(founder.form_if_complete(), formed);
+        }
+    }
+
+    #[test]
     fn untrusted_peer_cannot_bar_a_server() {
-        let mut veteran = Membership::new(S1, 3, 11, &[], false, false);
+        let mut veteran = new_server();
         veteran.on_introduce(S2, 22);
         veteran.on_introduce(S3, 33);
         assert_eq!(
@@ -460,7 +519,7 @@ mod tests {
 
     #[test]
     fn a_cluster_of_one_forms_by_itself() {
-        let mut membership = Membership::new(S1, 1, 11, &[], false, false);
+        let mut membership = among_founders(Membership::new(S1, 1, 11, &[], false, false));
         assert_eq!(membership.form_if_complete(), Some(Record::Formed));
         assert_eq!(membership.form_if_complete(), None);
     }

@@ -1,6 +1,7 @@
 //! The server state machine: the replica, its membership, its client sessions and its reports to the balancer. Events
 //! go in; [`Output`] lists the effects in execution order.
 
+mod bootstrap;
 mod catch_up;
 mod chat;
 mod clients;
@@ -29,6 +30,7 @@ use std::time::Duration;
 use crate::event::Event;
 use crate::host_faults::MonotonicClock;
 use crate::ids::{Ballot, ClientId, ConnId, ServerId};
+use crate::members::ServerList;
 use crate::paxos::{self, Effects, Elected, Message, Replica};
 use crate::planted::{self, Bug};
 use crate::wal::{History, LocatedValue, LogError, Record, RecoveredLog};
@@ -37,6 +39,7 @@ use crate::wire::{BalancerMessage, BalancerResponse, PeerMessage, ServerReport};
 pub use output::Output;
 pub use registration::Registration;
 
+use bootstrap::EmptyPeers;
 use catch_up::CatchUpScheduler;
 use durable::PendingWrites;
 use incarnations::{Membership, MembershipEffects};
@@ -70,6 +73,8 @@ pub struct ServerInit {
     pub me: ServerId,
     /// Size of the initial cluster, s1 … sN. A later server votes once it has been added.
     pub servers: u16,
+    /// The current servers, including this one.
+    pub list: ServerList,
     /// The address that clients connect to.
     pub address: String,
     pub first_leader: Option<ServerId>,
@@ -86,11 +91,13 @@ pub struct ServerInit {
 pub struct Server {
     me: ServerId,
     servers: u16,
+    list: ServerList,
     address: String,
     incarnation: u64,
     clock: MonotonicClock,
     replica: Replica,
     membership: Membership,
+    empty_peers: EmptyPeers,
     rollback: RollbackDetector,
     reconfig: ReconfigState,
     durable: PendingWrites,
@@ -167,8 +174,7 @@ impl Server {
             disk.formed,
             disk.set_back || disk.lost && !is_member,
         );
-        let is_alone = voter_config.is_majority(|server| server == start.me);
-        let rollback = RollbackDetector::new(start.me, start.servers, start.first_read, &disk, now);
+        let rollback = RollbackDetector::new(start.me, start.first_read, &disk, now);
         let config = paxos::Config {
             me: start.me,
             servers: start.servers,
@@ -181,22 +187,24 @@ impl Server {
             promised: disk.promised,
             accepted: disk.accepted,
             chosen: disk.chosen,
-            // A server with peers first asks them whether its log was rolled back.
-            voting: membership.is_voting() && is_alone,
+            // The server first asks its peers whether its log was rolled back.
+            voting: false,
             sessions,
             roster: Some(voter_config),
         };
         let mut server = Server {
             me: start.me,
             servers: start.servers,
+            list: start.list,
             address: start.address,
             incarnation: disk.incarnation,
             clock: MonotonicClock::new(now),
             replica: Replica::new(config, recovered, now),
             membership,
+            empty_peers: EmptyPeers::new(),
             rollback,
             reconfig: ReconfigState::default(),
-            durable: PendingWrites::default(),
+            durable: PendingWrites::new(disk.chosen),
             catch_up: CatchUpScheduler::default(),
             history,
             subscribers: Subscribers::default(),
@@ -221,6 +229,7 @@ impl Server {
             output: Box::default(),
             spare_effects: None,
         };
+        server.update_peers();
         if let Some(members) = members {
             server.adopt_members(&members);
             server.leave_if_removed();
@@ -242,6 +251,7 @@ impl Server {
             server.report_not_voting(rollback_detection::rollback_reason(server.me));
         }
         server.form_if_complete();
+        server.enable_voting_if_safe(now);
         Ok(server)
     }
 
@@ -296,6 +306,8 @@ impl Server {
             PeerMessage::Named { founding, version } => {
                 self.on_member_version(from, incarnation, founding, version);
             }
+            PeerMessage::Bootstrap { founding } => self.on_bootstrap(from, incarnation, founding),
+            PeerMessage::Empty { founding } => self.on_empty(from, incarnation, founding),
             PeerMessage::Voted(known) => {
                 self.on_votes_gossip(now, &known);
                 return false;
@@ -383,6 +395,7 @@ impl Server {
         }
         self.next_round = now + ROUND_INTERVAL;
         self.output.to_peers.extend(self.membership.introductions());
+        self.advance_bootstrap();
         self.query_peer_votes(now);
         self.retry_changes(now);
         let overdue = self.pending.avg_latency() + REPROPOSE_TIMEOUT;

@@ -5,12 +5,13 @@
 //! transfers leadership. Once the change is chosen, this module applies it: which incarnation votes under which id.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::{ROUND_INTERVAL, Server};
 use crate::event::Event;
 use crate::ids::{ServerId, Slot};
-use crate::members::{Members, MembershipChange, Voter};
+use crate::members::{Members, MembershipChange, ServerList, Voter};
 use crate::paxos::{CatchUpRequest, Reconfigured};
 use crate::planted::{self, Bug};
 use crate::wal::Record;
@@ -27,20 +28,12 @@ pub(super) struct ReconfigState {
     pub learners: BTreeMap<ServerId, (Slot, Duration)>,
     /// For each untrusted server, the earliest time to notify it again.
     next_notice_at: BTreeMap<ServerId, Duration>,
-    /// The servers that this server can reach.
-    reachable: BTreeSet<ServerId>,
 }
 
 impl Server {
     /// Registers a membership change, which this server pursues until it is made or the process exits. A request for
     /// this server to join is also persisted.
-    pub fn request_change(&mut self, now: Duration, change: MembershipChange) {
-        let now = self.advance_clock(now);
-        self.register_change(now, change);
-    }
-
-    /// [`Server::request_change`] at a monotonic time, which must not be taken for a reading of the host's clock.
-    pub(super) fn register_change(&mut self, now: Duration, change: MembershipChange) {
+    pub(super) fn request_change(&mut self, now: Duration, change: MembershipChange) {
         let joins = self.own_join();
         let is_for_another = matches!(change, MembershipChange::Join { .. }) && change != joins;
         if is_for_another || self.reconfig.pending.len() >= MAX_PENDING_CHANGES {
@@ -55,11 +48,25 @@ impl Server {
         self.retry_changes(now);
     }
 
-    /// Sets the reachable servers. A joining server sends its request to all of them, because the founding members may
-    /// have left.
-    pub fn set_reachable(&mut self, mut servers: BTreeSet<ServerId>) {
-        servers.remove(&self.me);
-        self.reconfig.reachable = servers;
+    /// Replaces the list that the server was started with.
+    pub fn set_servers(&mut self, list: ServerList) {
+        self.list = list;
+        self.update_peers();
+        self.form_if_complete();
+    }
+
+    /// Derives the peers from the list and the log.
+    pub(super) fn update_peers(&mut self) {
+        let founders = ServerList::founders(self.servers);
+        let changed = self.replica.voter_config().members().map(Arc::as_ref);
+        let logged =
+            changed.map_or_else(|| founders.servers.clone(), |log| log.servers().collect());
+        let mut list = self.list.clone();
+        if planted::is(Bug::AddedServersIgnored) {
+            list = founders;
+        }
+        self.membership.set_peers(&list, changed);
+        self.rollback.set_peers(&list, logged.into_iter());
     }
 
     /// The request for this server to join with its current incarnation.
@@ -98,7 +105,8 @@ impl Server {
         MembersStatus {
             incarnation: self.incarnation,
             members: self.members(),
-            changing: self.replica.voter_config().changing_until().is_some(),
+            changing: self.durable.durable_chosen().next()
+                < self.replica.voter_config().latest_from(),
             wishes: self.reconfig.pending.iter().copied().collect(),
         }
     }
@@ -118,11 +126,7 @@ impl Server {
                 continue;
             }
             self.propose_change(now, change);
-            let mut peers = BTreeSet::from_iter(self.rollback.peers());
-            if change == self.own_join() {
-                peers.extend(&self.reconfig.reachable);
-            }
-            let peers = peers.into_iter();
+            let peers = self.rollback.peers().into_iter();
             let to_message = |peer| {
                 (
                     peer,
@@ -195,8 +199,12 @@ impl Server {
         self.adopt_members(&members);
         let version = members.version;
         self.output.persist.push(Record::Changed { version });
-        // An earlier incarnation of this server may have joined before its disk was lost.
-        let joins = |voter: &Voter| voter.since == version && voter.incarnation == self.incarnation;
+        // An earlier incarnation of this server may have joined before its disk was lost. A founder may have missed the
+        // end of the formation.
+        let joins = |voter: &Voter| {
+            voter.incarnation == self.incarnation
+                && (voter.since == version || self.membership.is_forming())
+        };
         if members.voter(self.me).is_some_and(joins) {
             self.begin_voting(now);
         }
@@ -233,7 +241,7 @@ impl Server {
                 .persist
                 .push(self.rollback.forget(member.server));
         }
-        self.rollback.set_peers(members.servers());
+        self.update_peers();
     }
 
     /// Stops voting if this server has been removed or replaced.
@@ -326,7 +334,10 @@ mod tests {
         node.client(ClientMessage::Wish(change));
         // The join request survives a restart.
         let mut node = TestServer::start(&disk, 3);
-        node.server.set_reachable([ServerId(1), S4].into());
+        node.server.set_servers(ServerList {
+            servers: [ServerId(1), S4].into(),
+            joining: BTreeSet::new(),
+        });
         let later = Duration::from_secs(1);
         node.server.tick(later);
         let chosen = Slot(0);

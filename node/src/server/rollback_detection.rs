@@ -8,6 +8,10 @@
 //! costs no vote. A server counts nothing until it votes, so that an older copy cannot catch up with the count that its
 //! peers remember.
 //!
+//! An older copy does not name the members that were added since, so the peers are the members in the log and those in
+//! the operator's [`ServerList`]. A server that only the list names is not waited for if its addition is unfinished, and
+//! does not count toward the majority below if it says that it is no witness.
+//!
 //! **Guarantee.** An older copy does not vote if, since it was made, any responding peer learned of a later write, from
 //! the server itself or from another peer. Peers learn of the first write after a pause as soon as it is durable, and
 //! of further writes within [`GOSSIP_INTERVAL`]; the count is on their disks at most [`PERSIST_DELAY`] and one fsync later.
@@ -17,11 +21,12 @@
 //! for all peers, after which responses from a majority suffice. If an absent peer returns and remembers more, the
 //! server stops voting then; decisions made in the meantime may contradict that peer's state.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Server;
 use crate::ids::{ServerId, ServerSet};
+use crate::members::ServerList;
 use crate::paxos::Quorum;
 use crate::planted::{self, Bug};
 use crate::wal::{Record, RecoveredLog, Votes};
@@ -41,6 +46,16 @@ const PERSIST_DELAY: Duration = Duration::from_millis(120);
 /// start together lose no time.
 const PEER_TIMEOUT: Duration = Duration::from_millis(200);
 
+/// The evidence that a peer is a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Standing {
+    Logged,
+    /// Only the list names the peer.
+    Listed,
+    /// The list says that the peer's addition is unfinished.
+    Joining,
+}
+
 /// One server's record of the write counts of all servers' logs.
 #[derive(Debug)]
 pub(super) struct RollbackDetector {
@@ -48,7 +63,7 @@ pub(super) struct RollbackDetector {
     own: Votes,
     /// Whether the server was a voter at startup, according to its disk.
     pub was_formed: bool,
-    peers: BTreeSet<ServerId>,
+    peers: BTreeMap<ServerId, Standing>,
     peer_votes: BTreeMap<ServerId, Votes>,
     /// The peers whose latest count has not been written yet.
     unwritten: ServerSet,
@@ -68,13 +83,7 @@ pub(super) struct RollbackDetector {
 
 impl RollbackDetector {
     /// `run_id` uniquely identifies this run of the server.
-    pub fn new(
-        me: ServerId,
-        servers: u16,
-        run_id: u64,
-        disk: &RecoveredLog,
-        now: Duration,
-    ) -> RollbackDetector {
+    pub fn new(me: ServerId, run_id: u64, disk: &RecoveredLog, now: Duration) -> RollbackDetector {
         let peer_votes = disk.peers_voted.iter().map(|votes| (votes.server, *votes));
         RollbackDetector {
             own: Votes {
@@ -84,10 +93,7 @@ impl RollbackDetector {
                 writes: disk.voted,
             },
             was_formed: disk.formed,
-            peers: (1..=servers)
-                .map(ServerId)
-                .filter(|&peer| peer != me)
-                .collect(),
+            peers: BTreeMap::new(),
             peer_votes: peer_votes.collect(),
             unwritten: ServerSet::default(),
             write_at: now,
@@ -102,14 +108,19 @@ impl RollbackDetector {
     }
 
     pub fn peers(&self) -> Vec<ServerId> {
-        self.peers.iter().copied().collect()
+        self.peers.keys().copied().collect()
     }
 
-    /// Updates the peers after a membership change.
-    pub fn set_peers(&mut self, members: impl Iterator<Item = ServerId>) {
-        self.peers = members.filter(|&peer| peer != self.own.server).collect();
+    /// Sets the peers: the listed servers, and the members that the log names.
+    pub fn set_peers(&mut self, list: &ServerList, logged: impl Iterator<Item = ServerId>) {
+        self.peers.clear();
+        let peers = &mut self.peers;
+        peers.extend(list.servers.iter().map(|&peer| (peer, Standing::Joining)));
+        peers.extend(list.members().map(|peer| (peer, Standing::Listed)));
+        peers.extend(logged.map(|peer| (peer, Standing::Logged)));
+        peers.remove(&self.own.server);
         self.responses
-            .retain(|server, _| self.peers.contains(server));
+            .retain(|server, _| peers.contains_key(server));
     }
 
     /// Resets the count of a server whose disk was replaced. Returns the record to persist.
@@ -134,11 +145,12 @@ impl RollbackDetector {
         self.wait_until = now + PEER_TIMEOUT;
     }
 
-    /// Counts a write that holds votes or values. Returns the record of the count; a server without peers needs none.
-    fn count_write(&mut self) -> Option<Record> {
+    /// Counts a write that holds votes or values, and returns the record of the count.
+    fn count_write(&mut self) -> Record {
+        self.uncounted = false;
         self.own.writes += 1;
         let writes = self.own.writes;
-        (!self.peers.is_empty()).then_some(Record::Voted { writes })
+        Record::Voted { writes }
     }
 
     /// Records a peer's count, which must be [newer](RollbackDetector::is_newer) than the known count.
@@ -197,24 +209,33 @@ impl RollbackDetector {
         known.map_or(0, |known| known.writes)
     }
 
-    /// The query for `peer`, if it has not responded yet.
-    fn query(&self, peer: ServerId) -> Option<PeerMessage> {
+    /// The query for `peer`, if it has not responded yet. While this server `waits` to vote, a peer that was no witness
+    /// is asked again, because it may have joined since.
+    fn query(&self, peer: ServerId, waits: bool) -> Option<PeerMessage> {
         let run_id = self.own.life;
-        (!self.responses.contains_key(&peer)).then_some(PeerMessage::Returned { life: run_id })
+        let is_open = (self.responses.get(&peer)).is_none_or(|disk| waits && disk.is_none());
+        is_open.then_some(PeerMessage::Returned { life: run_id })
     }
 
     /// Whether enough peers have detected no rollback. `incarnation_of` gives a peer's known incarnation; no other incarnation
     /// counts as a witness.
     fn is_complete(&self, now: Duration, incarnation_of: impl Fn(ServerId) -> Option<u64>) -> bool {
-        let witnesses = self.responses.iter().filter(|(server, disk)| {
-            let disk = **disk;
-            disk.is_some() && disk == incarnation_of(**server)
-        });
-        let quorum = Quorum::new(self.peers.len() as u16 + 1);
+        let (mut members, mut witnesses, mut has_silent) = (1, 1, false);
+        for (&peer, standing) in &self.peers {
+            let response = self.responses.get(&peer);
+            if *standing == Standing::Joining
+                || *standing == Standing::Listed && response == Some(&None)
+            {
+                continue;
+            }
+            members += 1;
+            has_silent |= response.is_none();
+            let disk = response.copied().flatten();
+            witnesses += usize::from(disk.is_some() && disk == incarnation_of(peer));
+        }
         // A new member has to be confirmed by all members anyway.
         let may_miss_some = self.was_formed && now >= self.wait_until;
-        quorum.is_majority(witnesses.count() + 1)
-            && (may_miss_some || self.responses.len() == self.peers.len())
+        Quorum::new(members).is_majority(witnesses) && (may_miss_some || !has_silent)
     }
 }
 
@@ -248,13 +269,14 @@ impl Server {
 
     /// Repeats the query to peers that have not responded: an absent peer may remember more.
     pub(super) fn query_peer_votes(&mut self, now: Duration) {
-        let peers = self.rollback.peers.iter();
+        let peers = self.rollback.peers.keys();
         let queries = peers.filter_map(|&peer| Some((peer, self.votes_query(peer)?)));
         let queries: Vec<_> = queries.collect();
         self.output.to_peers.extend(queries);
         // This server may be waiting for members that were removed while it was down. A peer that knows of the removal
-        // may need this server's vote to lead, and only a leader pushes catch-up, so request it.
-        let waits = self.membership.is_voting() && !self.replica.voting();
+        // may need this server's vote to lead, and only a leader pushes catch-up, so request it. The same holds for a
+        // server that has yet to learn that it is a member.
+        let waits = !self.membership.is_barred() && !self.replica.voting();
         if waits && now >= self.rollback.wait_until && self.replica.leader().is_none() {
             for &peer in self.rollback.responses.keys() {
                 self.replica.request_catch_up(peer);
@@ -263,7 +285,7 @@ impl Server {
     }
 
     fn votes_query(&self, peer: ServerId) -> Option<PeerMessage> {
-        let query = self.rollback.query(peer);
+        let query = self.rollback.query(peer, !self.replica.voting());
         query.filter(|_| !self.membership.is_barred())
     }
 
@@ -288,9 +310,9 @@ impl Server {
             )
         };
         self.rollback.uncounted |= records.iter().any(counts);
-        if self.rollback.uncounted && self.replica.voting() {
-            self.rollback.uncounted = false;
-            self.output.persist.extend(self.rollback.count_write());
+        // A server without peers saves the record, and counts all its writes as one when it gets a peer.
+        if self.rollback.uncounted && self.replica.voting() && !self.rollback.peers.is_empty() {
+            self.output.persist.push(self.rollback.count_write());
         }
         let stops = self.draining_since.is_some();
         let writes = stops || !records.is_empty() || !self.output.persist.is_empty();
@@ -307,7 +329,7 @@ impl Server {
         let copies = std::iter::repeat_n(self.known_votes(), peers.len());
         let messages = copies.map(PeerMessage::Voted);
         self.after_persist
-            .extend(peers.iter().copied().zip(messages));
+            .extend(peers.keys().copied().zip(messages));
     }
 
     /// Handles a peer's gossip about the write counts of all servers.
@@ -330,7 +352,7 @@ impl Server {
             true => self.rollback.known_writes(peer, run_id),
             false => 0,
         };
-        let is_witness = !self.membership.is_barred();
+        let is_witness = self.membership.is_witness();
         let response = PeerMessage::Recalled {
             life: run_id,
             writes,
@@ -354,7 +376,7 @@ impl Server {
         }
         if writes <= own.found || planted::is(Bug::OlderCopyVotes) {
             // The peer may have been removed since it was queried.
-            if self.rollback.peers.contains(&peer) {
+            if self.rollback.peers.contains_key(&peer) {
                 self.rollback.responses.insert(peer, disk);
             }
             return self.enable_voting_if_safe(now);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::test_server::TestServer;
 use crate::event::Event;
 use crate::ids::{Ballot, ServerId, Slot};
+use crate::members::ServerList;
 use crate::paxos::Message;
 use crate::value::{EncodedValues, Value};
 use crate::wal::{Log, MemoryDisk, Record, Votes};
@@ -161,10 +162,54 @@ fn a_server_that_starts_votes_when_all_peers_answered_or_a_majority_after_a_whil
     }
 }
 
+fn remove_s3(node: &mut TestServer) {
+    let list = ServerList::founders(2);
+    node.server.rollback.set_peers(&list, list.members());
+}
+
+#[test]
+fn a_listed_server_counts_unless_it_is_joining_or_says_that_it_is_no_member() {
+    let (s4, s5) = (ServerId(4), ServerId(5));
+    let no_witness = PeerMessage::Recalled {
+        life: 0,
+        writes: 0,
+        is_witness: false,
+    };
+    for (joining, responding, votes) in [
+        (vec![], vec![], false),
+        (vec![s5], vec![], false),
+        (vec![s4, s5], vec![], true),
+        (vec![s5], vec![s4], true),
+    ] {
+        let list = ServerList {
+            joining: joining.into_iter().collect(),
+            ..ServerList::founders(5)
+        };
+        let mut node = TestServer::start_listed(&disk_with_a_vote(), 3, list);
+        node.receive(S2, recalled(1));
+        for peer in responding {
+            node.receive(peer, no_witness.clone());
+        }
+        node.server.tick(Duration::from_secs(1));
+        assert_eq!(node.server.replica.voting(), votes);
+    }
+}
+
+/// An announced count that is not on disk would make the next start look like a rollback.
+#[test]
+fn a_single_server_records_its_count_before_its_first_peer_hears_it() {
+    let (mut node, _) = TestServer::with_ann(&MemoryDisk::new(), 0);
+    node.send_message(1, "hi");
+    node.server.set_servers(ServerList::founders(2));
+    let output = node.output();
+    assert_eq!(output.persist, [Record::Voted { writes: 1 }]);
+    assert_eq!(output.to_peers, []);
+}
+
 #[test]
 fn the_late_answer_of_a_server_that_was_removed_does_not_count() {
     let mut node = TestServer::start(&disk_with_a_vote(), 3);
-    node.server.rollback.set_peers([S1, S2].into_iter());
+    remove_s3(&mut node);
     node.receive(S3, recalled(1));
     assert!(!node.server.replica.voting());
     node.receive(S2, recalled(1));
@@ -186,7 +231,7 @@ fn responses_count_only_for_current_members() {
     node.receive(S3, recalled(1));
     assert_eq!(queried_peers(&mut node), [S2]);
     // s3 was removed: with two members, both must have responded.
-    node.server.rollback.set_peers([S1, S2].into_iter());
+    remove_s3(&mut node);
     assert_eq!(queried_peers(&mut node), [S2]);
     assert!(!node.server.replica.voting());
     node.receive(S2, recalled(1));

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{Output, Server, ServerInit};
 use crate::ids::{Ballot, ClientId, ConnId, ServerId, Slot};
+use crate::members::ServerList;
 use crate::paxos::Message;
 use crate::value::Command;
 use crate::wal::{Identity, Log, LogWriter, MemoryDisk, Record};
@@ -21,6 +22,10 @@ pub(super) struct TestServer {
 
 impl TestServer {
     pub fn start(disk: &MemoryDisk, servers: u16) -> TestServer {
+        TestServer::start_listed(disk, servers, ServerList::founders(servers))
+    }
+
+    pub fn start_listed(disk: &MemoryDisk, servers: u16, list: ServerList) -> TestServer {
         let me = ServerId(1);
         let identity = Identity {
             cluster: 1,
@@ -31,6 +36,7 @@ impl TestServer {
         let start = ServerInit {
             me,
             servers,
+            list,
             address: "127.0.0.1:21001".into(),
             first_leader: None,
             seed: 1,

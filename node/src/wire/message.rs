@@ -114,6 +114,15 @@ pub enum PeerMessage {
         founding: u32,
         version: u64,
     },
+    /// Asks whether the receiver is empty, in order to form a new cluster of the disks with this digest. Retried until
+    /// answered.
+    Bootstrap {
+        founding: u32,
+    },
+    /// Response to `Bootstrap`: the sender has neither voted nor learned anything.
+    Empty {
+        founding: u32,
+    },
 }
 
 /// A write count together with the incarnation that it belongs to.
@@ -135,7 +144,9 @@ impl PeerMessage {
             | PeerMessage::Returned { .. }
             | PeerMessage::Recalled { .. }
             | PeerMessage::Wishes { .. }
-            | PeerMessage::Named { .. } => MessageKind::Control,
+            | PeerMessage::Named { .. }
+            | PeerMessage::Bootstrap { .. }
+            | PeerMessage::Empty { .. } => MessageKind::Control,
         }
     }
 }
@@ -300,7 +311,7 @@ pub struct MembersStatus {
     pub incarnation: u64,
     /// The membership as of the server's chosen index. Version 0 lists only the servers introduced so far.
     pub members: Members,
-    /// Whether an earlier configuration still votes too. A change is complete once it no longer does.
+    /// Whether an earlier configuration still votes too, according to what is on the server's disk.
     pub changing: bool,
     /// The changes that the server is still requesting.
     pub wishes: Vec<MembershipChange>,

@@ -51,6 +51,7 @@ pub(crate) mod support;
 #[cfg(test)]
 mod tests;
 mod told_no_majority;
+mod total_loss;
 mod voters;
 
 pub use context::ChatContext;
@@ -168,7 +169,8 @@ pub fn check_timed(context: &ChatContext, took: &mut dyn FnMut(&str, Duration)) 
             .notes
             .extend(traffic::unexercised_note(context, context.requests()));
     }
-    check::doubt::qualify(context, None, &mut result, Vec::new());
+    let doubts = total_loss::doubts(history, &result.checks);
+    check::doubt::qualify(context, None, &mut result, doubts);
     decide_verdict(&mut result, &history.course, context.plan);
     result
 }

@@ -8,7 +8,7 @@ use crate::chat::sim::{PlantedBug, Tamper};
 use crate::plan::{self, Plan};
 
 /// Names and YAML sources of the plans.
-pub const PLANS: [(&str, &str); 10] = [
+pub const PLANS: [(&str, &str); 11] = [
     ("storm", include_str!("plans/storm.yaml")),
     ("duels", include_str!("plans/duels.yaml")),
     ("slow-votes", include_str!("plans/slow-votes.yaml")),
@@ -19,6 +19,7 @@ pub const PLANS: [(&str, &str); 10] = [
     ("members", include_str!("plans/members.yaml")),
     ("crowd", include_str!("plans/crowd.yaml")),
     ("older-logs", include_str!("plans/older-logs.yaml")),
+    ("founders", include_str!("plans/founders.yaml")),
 ];
 
 /// A bug and the plan that triggers it.
@@ -69,6 +70,7 @@ fn plan_for(plant: PlantedBug) -> &'static str {
             | Bug::LearnerNotAwaited
             | Bug::ReplacedDiskVotes => "members",
             Bug::OlderCopyVotes => "older-logs",
+            Bug::AddedServersIgnored => "founders",
             _ => "storm",
         },
         PlantedBug::Outside(tamper) => match tamper {

@@ -1,11 +1,13 @@
-//! Simulated membership changes: the operator's steps, and the observation of their completion.
+//! Simulated membership changes: the operator's steps. Its requests and their evaluation are those of real processes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use paxosctl_faults::ServerId;
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::Slot;
-use paxosctl_node::members::{Members, MembershipChange, keeps_quorum_without};
+use paxosctl_node::members::{
+    MemberReport, Members, MembershipGoal, MembershipView, ServerList, keeps_quorum_without,
+};
 
 use super::disk::Power;
 use super::network::Route;
@@ -23,7 +25,7 @@ const RECONFIG_POLL_INTERVAL_US: u64 = 20_000;
 /// Pending membership change of a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PendingChange {
-    /// The server is to join; it requests that on every start.
+    /// The server is to join.
     Join,
     /// The server is to leave.
     Leave,
@@ -34,60 +36,33 @@ pub(super) enum PendingChange {
 /// Membership state as reported by the servers.
 #[derive(Debug, Default)]
 pub(super) struct MembershipReports {
-    /// The membership after each change, and the first slot in which it applies.
-    versions: BTreeMap<u64, (Slot, Members)>,
-    /// Durable chosen index of each server.
-    chosen: BTreeMap<ServerId, Slot>,
+    /// The membership after the latest change, and the first slot in which it applies.
+    latest: Option<(Slot, Members)>,
+    /// The servers whose addition is unfinished.
+    joining: BTreeSet<ServerId>,
 }
 
 impl MembershipReports {
-    pub fn record(&mut self, server: ServerId, event: &Event) {
-        match event {
-            Event::Members { from, members, .. } => {
-                let change = (*from, members.clone());
-                self.versions.entry(members.version).or_insert(change);
+    pub fn record(&mut self, event: &Event) {
+        if let Event::Members { from, members, .. } = event {
+            self.joining
+                .retain(|&server| members.voter(server).is_none());
+            if (self.latest.as_ref()).is_none_or(|(_, latest)| latest.version < members.version) {
+                self.latest = Some((*from, members.clone()));
             }
-            Event::ChosenOnDisk { upto: chosen } | Event::Recovered { chosen, .. } => {
-                self.chosen.insert(server, *chosen);
-            }
-            _ => {}
         }
     }
 
-    /// Whether the previous membership is no longer needed, whichever server loses its disk next: a quorum has durably
-    /// recorded that all slots in which it voted are chosen.
-    fn is_complete(&self) -> bool {
-        let Some((from, members)) = self.versions.values().next_back() else {
-            return true;
-        };
-        let knows = |server: &ServerId| {
-            let chosen = self.chosen.get(server);
-            chosen.is_some_and(|chosen| chosen.next() >= *from)
-        };
-        members.servers().filter(knows).count() > members.seats.len() / 2
-    }
-
-    /// The first slot in which this disk votes, once the change is complete.
-    fn joined_from(&self, server: ServerId, incarnation: u64) -> Option<Slot> {
-        let (_, last) = self.versions.values().next_back()?;
-        let voter = last.voter(server)?;
-        let (from, _) = self.versions.get(&voter.since)?;
-        (voter.incarnation == incarnation && self.is_complete()).then_some(*from)
-    }
-
-    /// The first slot in which the server no longer votes, once the change is complete.
-    fn left_from(&self, server: ServerId) -> Option<Slot> {
-        let later = self.versions.values().rev();
-        let without = later.take_while(|(_, members)| members.voter(server).is_none());
-        let (from, _) = without.last()?;
-        self.is_complete().then_some(*from)
+    /// The first slot in which the latest membership applies.
+    fn latest_from(&self) -> Slot {
+        self.latest.as_ref().map_or(Slot(1), |(from, _)| *from)
     }
 
     /// The current members, given the initial cluster size.
     fn members(&self, formed_with: u16) -> BTreeSet<ServerId> {
-        match self.versions.values().next_back() {
+        match &self.latest {
             Some((_, members)) => members.servers().collect(),
-            None => (1..=formed_with).map(ServerId).collect(),
+            None => ServerList::founders(formed_with).servers,
         }
     }
 }
@@ -100,23 +75,19 @@ impl Simulation {
         present.map(|(index, _)| server_at(index)).collect()
     }
 
+    pub(super) fn server_list(&self) -> ServerList {
+        ServerList {
+            servers: self.present_servers(),
+            joining: self.members.joining.clone(),
+        }
+    }
+
     pub(super) fn start_server(&mut self, run: ProcessRun, id: ServerId) {
         self.dial(run, Route::Balancer);
         for peer in self.present_servers() {
             if peer != id {
                 self.dial(run, Route::Server(peer));
             }
-        }
-        if self.nodes[run.node].pending_change == Some(PendingChange::Join) {
-            let incarnation = self.incarnation_of(run);
-            let server = id;
-            self.server_request_change(
-                run,
-                MembershipChange::Join {
-                    server,
-                    incarnation,
-                },
-            );
         }
         let address = id.to_string();
         self.report(run.node, Event::Ready { address });
@@ -159,14 +130,15 @@ impl Simulation {
         }
     }
 
-    /// Starts the server, which requests membership until it is a member.
+    /// Starts the server, and asks it to join until it is a member.
     fn start_and_join(&mut self, node: NodeIndex) -> Vec<NodeChange> {
         let name = self.nodes[node].name.clone();
         let is_new = !self.nodes[node].exists();
         self.nodes[node].pending_change = Some(PendingChange::Join);
         self.start(node);
         if is_new {
-            self.update_balancer();
+            self.members.joining.insert(server_at(node));
+            self.distribute_list();
             self.dial_from_all(node);
         }
         let changes = self.await_starts(&[name], vec![None]);
@@ -199,7 +171,7 @@ impl Simulation {
     }
 
     fn poll_joined(&mut self, node: NodeIndex) -> Option<Vec<NodeChange>> {
-        let from = self.joined_from(node)?;
+        let from = self.pursue(MembershipGoal::Joins(server_at(node)))?;
         self.copy_log(node);
         let node = self.nodes[node].name.clone();
         Some(vec![NodeChange::Joined { node, from }])
@@ -207,10 +179,9 @@ impl Simulation {
 
     /// Repeats the leave request until it completes, then stops the process. Kills it if it is paused, or has not exited by `deadline_us`.
     fn poll_left(&mut self, node: NodeIndex, deadline_us: Option<u64>) -> Option<Vec<NodeChange>> {
-        let server = server_at(node);
-        let Some(from) = self.members.left_from(server) else {
-            self.broadcast_change(node, MembershipChange::Leave { server });
-            return None;
+        let from = match deadline_us {
+            None => self.pursue(MembershipGoal::Leaves(server_at(node)))?,
+            Some(_) => self.members.latest_from(),
         };
         let run = self.nodes[node].current_run();
         let was_running = deadline_us.is_some() || !self.nodes[node].is_down();
@@ -240,19 +211,24 @@ impl Simulation {
             status,
         });
         self.nodes[node].ending = ExpectedExit::InOrder;
-        self.update_balancer();
+        self.distribute_list();
         let left = NodeChange::Left { node: name, from };
         Some([left].into_iter().chain(ended).collect())
     }
 
-    /// The first slot in which the server votes, once it has reported that it votes.
-    fn joined_from(&mut self, node: NodeIndex) -> Option<Slot> {
-        if !self.nodes[node].reported.votes {
-            return None;
+    /// Requests the change from the servers that respond. Once it is complete, returns the slot from which it applies.
+    fn pursue(&mut self, goal: MembershipGoal) -> Option<Slot> {
+        let mut view = MembershipView::default();
+        for server in self.present_servers() {
+            let node = &self.nodes[usize::from(server.0)];
+            let run = node.current_run();
+            if !node.paused {
+                let ask = |request| self.ask_server(run, request);
+                view.answers.extend(MemberReport::query(Some(goal), ask));
+            }
         }
-        let incarnation = self.incarnation_of(self.nodes[node].current_run());
-        let from = self.members.joined_from(server_at(node), incarnation)?;
-        Some(from)
+        let is_complete = view.progress(goal).is_none();
+        is_complete.then(|| self.members.latest_from())
     }
 
     /// Looks up a member without which the others keep a quorum; see [`keeps_quorum_without`].
@@ -284,16 +260,6 @@ impl Simulation {
         }
     }
 
-    /// Requests the change from all other running servers.
-    fn broadcast_change(&mut self, except: NodeIndex, change: MembershipChange) {
-        for node in 0..self.nodes.len() {
-            let run = self.nodes[node].current_run();
-            if node != except && !self.nodes[node].paused {
-                self.server_request_change(run, change);
-            }
-        }
-    }
-
     /// Makes the running servers connect to a new server.
     fn dial_from_all(&mut self, to: NodeIndex) {
         for node in (0..self.nodes.len()).filter(|&node| node != to) {
@@ -301,6 +267,15 @@ impl Simulation {
             if self.server(run).is_some() {
                 self.dial(run, Route::Server(server_at(to)));
             }
+        }
+    }
+
+    /// Sends the current list of servers to the servers and the balancer.
+    fn distribute_list(&mut self) {
+        self.update_balancer();
+        for server in self.present_servers() {
+            let run = self.nodes[usize::from(server.0)].current_run();
+            self.reload_server_list(run);
         }
     }
 

@@ -8,15 +8,8 @@
 //! One generator is used, in the order of virtual time. Tests compare the histories of every plan, within one process
 //! and across two.
 //!
-//! The WAL format, group commit, checkpoints, recovery and the setting aside of corrupt WALs are the real code, running
-//! over memory. These parts of the I/O layer are not simulated:
-//!
-//! - sockets and TCP itself: connections are opened, reset and timed out as in the I/O layer, and preserve order
-//! - frames and their checksums, and tokio's tasks
-//! - queue limits (the send queue budget, the cap on delayed messages, a server's input channel)
-//! - connection limits, and the logging of refused peers
-//! - signals, stdin, JSON rule files, and the operating system's files and fsync
-//! - a server that serves while it is still scrubbing the segments covered by a checkpoint
+//! The WAL format, group commit, checkpoints, recovery, the setting aside of corrupt WALs and the requests of a membership
+//! change are the real code. docs/chat.md lists what is not simulated, and docs/contributing.md the tests of each item.
 
 mod actions;
 mod ambient_noise;

@@ -10,7 +10,6 @@ use paxosctl_faults::ServerId;
 use paxosctl_faults::host::FaultHit;
 use paxosctl_node::host_faults::LocalHost;
 use paxosctl_node::ids::{ConnId, Slot};
-use paxosctl_node::members::MembershipChange;
 use paxosctl_node::server::{Output, Registration, Server};
 use paxosctl_node::value::Value;
 use paxosctl_node::wal::{Checkpoint, LocatedValue, LogError, LogWriter, Record};
@@ -137,14 +136,30 @@ impl Simulation {
         }
     }
 
-    /// Passes a membership change request to the server.
-    pub(super) fn server_request_change(&mut self, run: ProcessRun, change: MembershipChange) {
-        if let Some((process, uptime_us)) = self.server(run) {
-            process
-                .server
-                .request_change(process.now(uptime_us), change);
-            self.schedule_flush(run);
+    pub(super) fn reload_server_list(&mut self, run: ProcessRun) {
+        let list = self.server_list();
+        if let Some((process, _)) = self.server(run) {
+            process.server.set_servers(list);
         }
+    }
+
+    /// A running server's response to a request from [`OBSERVER`].
+    pub(super) fn ask_server(
+        &mut self,
+        run: ProcessRun,
+        request: ClientMessage,
+    ) -> Option<ServerMessage> {
+        let (process, uptime_us) = self.server(run)?;
+        let queried = process.query(uptime_us, request);
+        let mut output = queried
+            .map_err(|error| self.fail(run, error.to_string()))
+            .ok()?;
+        let responses = output.to_clients.extract_if(.., |(id, _)| *id == OBSERVER);
+        let (_, response) = responses.last()?;
+        self.execute(run, &mut output).then(|| {
+            self.schedule_flush(run);
+            response
+        })
     }
 
     pub(super) fn drain_server(&mut self, run: ProcessRun) {

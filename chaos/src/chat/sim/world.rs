@@ -17,7 +17,7 @@ use super::network::{Conn, Dial};
 use super::node::{NodeRole, Process, ProcessKind, ProcessState, SimNode};
 use super::panics::catch_panic;
 use super::queue::{EventQueue, NodeIndex, ProcessRun, RuleSet, SimEvent};
-use super::step::{StepLog, server_at};
+use super::step::StepLog;
 use super::trace::Trace;
 use super::{PlantedBug, SimOptions, Tamper};
 use crate::under_test::{ExitStatus, HostFaultTables, Observation};
@@ -290,9 +290,7 @@ impl Simulation {
             }
             _ => {}
         }
-        if self.nodes[node].is_server() {
-            self.members.record(server_at(node), &event);
-        }
+        self.members.record(&event);
         self.trace_event(node, &event);
         let event = NodeEvent {
             at_us: self.run_us(),

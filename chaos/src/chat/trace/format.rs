@@ -23,6 +23,8 @@ pub(crate) fn peer(message: &PeerMessage) -> (String, bool) {
         PeerMessage::Voted(_) => return ("Voted".into(), true),
         PeerMessage::Returned { .. } => return ("Returned".into(), true),
         PeerMessage::Recalled { .. } => return ("Recalled".into(), true),
+        PeerMessage::Bootstrap { .. } => return ("Bootstrap: is the disk empty?".into(), false),
+        PeerMessage::Empty { .. } => return ("Empty".into(), false),
         PeerMessage::Wishes { wish, .. } => return (format!("Wishes that {wish}"), false),
         PeerMessage::Named { version, .. } => {
             return (format!("Named: a member since change {version}"), false);

@@ -6,7 +6,9 @@ use std::path::Path;
 
 use paxosctl_engine::under_test::{BackendError, ExpectedExit};
 use paxosctl_faults::ServerId;
+use paxosctl_node::ids::Ballot;
 use paxosctl_node::io;
+use paxosctl_node::members::{MemberReport, ServerList};
 use paxosctl_node::wal::DiskError;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
@@ -35,6 +37,21 @@ impl ChatBackend {
         }
     }
 
+    /// Finds the additions that were unfinished when a stored cluster was stopped. A leader must have been elected.
+    pub(super) fn find_joining(&mut self) {
+        if self.spec.members == ServerList::founders(self.spec.servers).servers {
+            return;
+        }
+        let view = self.doors().query(None);
+        let leads = |report: &&MemberReport| {
+            report.status.leader.and_then(Ballot::owner) == Some(report.status.server)
+        };
+        if let Some(leader) = view.answers.iter().find(leads) {
+            self.joining.clone_from(&self.spec.members);
+            (self.joining).retain(|&server| leader.members.members.voter(server).is_none());
+        }
+    }
+
     /// Gives a server an address unless it has one, and sends it to all nodes.
     pub(super) fn announce(&mut self, server: ServerId) -> Result<(), BackendError> {
         if !self.addresses.contains_key(&server) {
@@ -44,6 +61,7 @@ impl ChatBackend {
                 None => self.allocate_address()?,
             };
             self.addresses.insert(server, address);
+            self.joining.insert(server);
         }
         self.distribute_addresses()
     }
@@ -56,6 +74,7 @@ impl ChatBackend {
             node.ending = ExpectedExit::InOrder;
         }
         self.addresses.remove(&server);
+        self.joining.remove(&server);
         self.distribute_addresses()
     }
 

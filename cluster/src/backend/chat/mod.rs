@@ -19,6 +19,7 @@ pub use logs::on_disk as log_on_disk;
 pub use spec::{BALANCER, ClusterSpec};
 pub use start::StartError;
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
@@ -32,8 +33,8 @@ use paxosctl_engine::under_test::{
 };
 use paxosctl_faults::link::LinkRules;
 use paxosctl_node::event::{Event, NodeEvent};
-use paxosctl_node::ids::Slot;
-use paxosctl_node::io::{ADDRESSES_FILE, ClientCommand, ServerAddresses, addresses_json};
+use paxosctl_node::ids::{ServerId, Slot};
+use paxosctl_node::io::{ADDRESSES_FILE, AddressTable, ClientCommand, ServerAddresses};
 use paxosctl_node::wire::ClusterKey;
 
 use crate::clock::monotonic;
@@ -67,6 +68,8 @@ pub struct ChatBackend {
     ports: Ports,
     /// The cluster's current servers and their addresses.
     addresses: ServerAddresses,
+    /// The servers whose addition is unfinished. A server counts every other listed server as a member.
+    joining: BTreeSet<ServerId>,
     interrupt: Interrupt,
     /// In the order of their first start.
     nodes: Vec<Node>,
@@ -213,10 +216,11 @@ impl ChatBackend {
             replace_file(&spec.dir.join(NAME_FILE), spec.name.as_bytes())?;
         }
         if !spec.takes_commands {
-            replace_file(
-                &spec.dir.join(ADDRESSES_FILE),
-                &addresses_json(&self.addresses),
-            )?;
+            let table = AddressTable {
+                addresses: self.addresses.clone(),
+                joining: self.joining.clone(),
+            };
+            replace_file(&spec.dir.join(ADDRESSES_FILE), &table.to_json())?;
         }
         self.write_links(spec)
     }
@@ -300,7 +304,11 @@ impl ChatBackend {
                 Event::Leading { .. } => self.has_leader = true,
                 Event::Members {
                     from, ref members, ..
-                } => self.last_reconfig = self.last_reconfig.max(Some((members.version, from))),
+                } => {
+                    self.last_reconfig = self.last_reconfig.max(Some((members.version, from)));
+                    self.joining
+                        .retain(|&server| members.voter(server).is_none());
+                }
                 _ => {}
             }
             if let Some(node) = self.find(&name) {

@@ -5,7 +5,6 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use paxosctl_engine::under_test::{ExpectedExit, NodeState};
 use paxosctl_node::event::Event;
-use paxosctl_node::ids::Slot;
 
 use crate::clock::monotonic;
 use crate::process::{NodeSpec, Process, ProcessState, RuntimeError};
@@ -33,8 +32,6 @@ pub(super) struct ReportedState {
     pub ready: bool,
     pub joined: bool,
     stopping: bool,
-    /// The slot up to which the server has durably recorded all values as chosen.
-    pub chosen_on_disk: Option<Slot>,
     /// Reason that the server may not vote.
     pub not_voting: Option<String>,
     pub links: Option<u64>,
@@ -150,9 +147,6 @@ impl Node {
             Event::Stopping { .. } => self.reported.stopping = true,
             Event::Ready { .. } => self.reported.ready = true,
             Event::Joined { .. } => self.reported.joined = true,
-            Event::Recovered { chosen: upto, .. } | Event::ChosenOnDisk { upto } => {
-                self.reported.chosen_on_disk = Some(*upto);
-            }
             Event::NotVoting { reason } => self.reported.not_voting = Some(reason.clone()),
             Event::Links { generation } => self.reported.links = Some(*generation),
             Event::Machine { generation } => self.reported.machine = Some(*generation),

@@ -18,13 +18,13 @@ use paxosctl_engine::under_test::{
     BackendError, ExitStatus, ExpectedExit, NodeChange, Observation, STOP_TIMEOUT,
 };
 use paxosctl_faults::ServerId;
+use paxosctl_node::members::{MembershipGoal, MembershipView};
 
 use super::ChatBackend;
 use super::actions::{Job, KILL_TIMEOUT, timeout_message};
 use super::host_faults::wal_bytes;
 use super::reconfig_retry::PendingReconfig;
 use crate::clock::monotonic;
-use crate::membership::{MembershipGoal, MembershipView};
 
 /// Time allowed for a restarted server to vote again. It first asks its peers whether its log is an older copy.
 const FIRST_VOTE_TIMEOUT: Duration = Duration::from_secs(2);

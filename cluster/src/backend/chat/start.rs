@@ -139,6 +139,7 @@ impl ChatBackend {
             runtime,
             ports,
             addresses,
+            joining: Default::default(),
             interrupt,
             nodes: Vec::new(),
             watcher,
@@ -172,6 +173,7 @@ impl ChatBackend {
             }
             (!target.opened).then(|| "the balancer is not accepting clients yet".into())
         })?;
+        self.find_joining();
         for client in self.spec.clients.clone() {
             self.launch(self.spec.client(&client, &self.ports))?;
             self.await_all(|target| {

@@ -6,9 +6,9 @@ use std::thread::JoinHandle;
 use super::serve;
 use crate::io::link_filter::LinkFilter;
 use crate::io::machine::HostFaultInjector;
-use crate::io::open_log::{may_repair, open_log};
+use crate::io::open_log::open_log;
 use crate::io::reporter::Reporter;
-use crate::io::{NodeError, ServerConfig, peer_addresses, process};
+use crate::io::{NodeError, OnDamage, ServerConfig, peer_addresses, process};
 use crate::net_faults::MODE_RULE;
 use crate::wal::{LogError, OpenedLog};
 
@@ -21,8 +21,8 @@ pub(super) struct Startup {
 
 impl Startup {
     fn load(config: &mut ServerConfig) -> Result<Startup, NodeError> {
-        if let Some(addresses) = peer_addresses::load(&config.dir, Reporter) {
-            config.places = addresses;
+        if let Some(table) = peer_addresses::load(&config.dir, Reporter) {
+            config.places = table;
         }
         let name = config.server.to_string();
         let mode = config.mode.as_ref();
@@ -50,7 +50,7 @@ pub fn run_server(mut config: ServerConfig) -> Result<(), NodeError> {
         let result = process::runtime()?.block_on(serving);
         match result {
             Err(NodeError::Log(LogError::Damaged { file, offset, .. }))
-                if may_repair(&config) && !signals.stop_requested() =>
+                if config.on_damage == OnDamage::Repair && !signals.stop_requested() =>
             {
                 Reporter.log(format_args!(
                     "{file}, byte {offset}: the log is corrupt; this server restarts and reads the whole log"

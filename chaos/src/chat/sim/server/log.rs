@@ -42,7 +42,7 @@ impl Simulation {
             server: id,
             servers: self.servers,
         };
-        let tamper = self.tamper();
+        let (tamper, list) = (self.tamper(), self.server_list());
         let mut candidates: [u64; 2] = self.rng.random();
         let node = &mut self.nodes[run.node];
         let first = *node.first_incarnation.get_or_insert(candidates[0]);
@@ -68,8 +68,7 @@ impl Simulation {
                 &directory,
                 identity,
                 limits,
-                // A single server has no peer to catch up from.
-                self.servers > 1 || id.0 > self.servers,
+                list.can_restore(id),
                 &mut || incarnations.next().unwrap_or_default(),
                 &mut |log| set_aside = Some(log),
             )
@@ -113,6 +112,7 @@ impl Simulation {
         let start = ServerInit {
             me: id,
             servers: self.servers,
+            list,
             address: name,
             first_leader: self.first_leader,
             seed: self.rng.random(),
@@ -120,7 +120,7 @@ impl Simulation {
             recovered,
             history: opened.history,
         };
-        let mut server = match Server::new(start, machine.now(Duration::ZERO)) {
+        let server = match Server::new(start, machine.now(Duration::ZERO)) {
             Ok(server) => server,
             Err(error) => {
                 self.fail(run, error.to_string());
@@ -131,7 +131,6 @@ impl Simulation {
             self.fail(run, reason);
             return None;
         }
-        server.set_reachable(self.present_servers());
         Some(Box::new(ServerProcess {
             server,
             machine,

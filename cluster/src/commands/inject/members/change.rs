@@ -13,6 +13,7 @@ use paxosctl_engine::under_test::{Action, NodeChange};
 use paxosctl_faults::ServerId;
 use paxosctl_node::ids::format_servers;
 use paxosctl_node::io::RealDisk;
+use paxosctl_node::members::MembershipGoal;
 use paxosctl_node::wal::Log;
 
 use super::super::apply::{resolve_target, submit};
@@ -23,7 +24,6 @@ use crate::cli::ClusterArg;
 use crate::clock::monotonic;
 use crate::exit::{Exit, Failure};
 use crate::interrupt::Interrupt;
-use crate::membership::MembershipGoal;
 use crate::output::note;
 use crate::state::{Clusters, RawFault, RunningCluster};
 use crate::supervisor::{Connection, FaultAction, FaultRequest, Report, Response};

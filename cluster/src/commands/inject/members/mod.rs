@@ -4,12 +4,12 @@ mod change;
 mod show;
 
 use paxosctl_engine::fault::MembersChange;
-use paxosctl_node::members::Members;
+use paxosctl_node::members::{Members, MembershipView};
 
 use super::outcome::Outcome;
 use crate::cli::MembersCommand;
 use crate::exit::{Exit, Failure};
-use crate::membership::{MembershipView, ServerEndpoints};
+use crate::membership::ServerEndpoints;
 use crate::state::Clusters;
 
 /// Shows or changes the membership.

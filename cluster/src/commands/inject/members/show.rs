@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use paxosctl_faults::ServerId;
+use paxosctl_node::members::MembershipView;
 use serde::Serialize;
 
 use super::query_membership;
 use crate::exit::{Exit, Failure};
-use crate::membership::{MembershipView, ServerEndpoints};
+use crate::membership::ServerEndpoints;
 use crate::output::{columns, note, print};
 use crate::state::Clusters;
 
