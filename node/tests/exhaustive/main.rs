@@ -21,7 +21,7 @@
 //! - Pre-votes. A server that times out is granted its pre-votes at once, by a voter that promised nothing or what some
 //!   server has promised by now: pre-votes only keep servers from campaigning.
 //! - A chunk limit: a catch-up request is sent all chosen slots.
-//! - Reads, leadership transfer, servers that lost their disks, full queues.
+//! - Reads, leadership transfer, full queues. Formation and lost disks have a coarser model, in [`membership`].
 //! - Batching: the host takes the effects out after every call, so a batch is one message.
 //! - States whose 64-bit fingerprints collide.
 //! - Corruption: of the records in flight when a server crashes, a prefix is on the disk.
@@ -38,6 +38,7 @@
 
 mod cluster;
 mod invariants;
+mod membership;
 #[path = "../support/recovery.rs"]
 mod recovery;
 mod scope;
