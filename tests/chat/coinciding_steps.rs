@@ -1,6 +1,7 @@
 //! Plans whose steps coincide never accuse the chat, on real processes or in simulation.
 
 mod generator;
+mod membership;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -12,10 +13,12 @@ use serde_json::Value;
 
 use crate::harness::{Kind, Need, Test, Tests, require};
 use crate::support::Workdir;
-use generator::{chat_kinds, generate};
+use generator::{GeneratedPlan, chat_kinds, generate};
 
 /// Number of plans that run at a time.
 const JOBS: usize = 3;
+
+type Generator = fn(u64) -> GeneratedPlan;
 
 struct Run {
     seed: u64,
@@ -55,7 +58,7 @@ fn describe(result: &Value) -> String {
 }
 
 /// Runs a generated plan, and prints each run that does not pass. `KEEP_RUNS` names a directory in which to save these runs.
-fn run_seed(seed: u64, options: &str) -> Vec<Run> {
+fn run_seed(generate: Generator, seed: u64, options: &str) -> Vec<Run> {
     let (workdir, plan) = (Workdir::new(), generate(seed));
     let (kind, is_constrained) = match plan.is_unconstrained {
         true => ("unconstrained", false),
@@ -84,12 +87,12 @@ fn run_seed(seed: u64, options: &str) -> Vec<Run> {
 
 /// Asserts that no run of these seeds is violated or fails, and that most simulations of constrained plans pass. In real time
 /// that share depends on the machine's load, so it is only printed.
-fn assert_no_false_alarm(seeds: Range<u64>, options: &str) {
+fn assert_no_false_alarm(generate: Generator, seeds: Range<u64>, options: &str) {
     let (seeds, runs) = (Mutex::new(seeds), Mutex::new(Vec::new()));
     let next_seed = || seeds.lock().expect("a lock").next();
     let run_seeds = || {
         while let Some(seed) = next_seed() {
-            let new = run_seed(seed, options);
+            let new = run_seed(generate, seed, options);
             runs.lock().expect("a lock").extend(new);
         }
     };
@@ -136,26 +139,55 @@ fn generated_plans_are_valid_and_use_every_fault_kind() {
 #[apply(alone!)]
 fn generated_plans_raise_no_false_alarm() {
     require(&[Need::Disks]);
-    assert_no_false_alarm(seeds(test_settings::sample_or_all(40, 500)), "--both");
+    assert_no_false_alarm(
+        generate,
+        seeds(test_settings::sample_or_all(40, 500)),
+        "--both",
+    );
 }
 
 #[apply(costly!)]
 #[apply(alone!)]
 fn generated_plans_raise_no_false_alarm_in_isolated_hosts() {
     require(&[Need::Disks]);
-    assert_no_false_alarm(seeds(test_settings::sample_or_all(9, 100)), "--isolated");
+    assert_no_false_alarm(
+        generate,
+        seeds(test_settings::sample_or_all(9, 100)),
+        "--isolated",
+    );
 }
 
-/// `SEEDS=1000..1500` selects the plans, and `RUN_OPTIONS` replaces `--both`.
 #[apply(alone!)]
-fn manual_generated_plans_raise_no_false_alarm() {
+fn generated_membership_changes_raise_no_false_alarm() {
+    require(&[Need::Disks]);
+    let seeds = seeds(test_settings::sample_or_all(5, 200));
+    assert_no_false_alarm(membership::generate, seeds, "--both");
+}
+
+/// The seeds that `SEEDS=1000..1500` selects.
+fn selected_seeds() -> Range<u64> {
     let seeds = env::var("SEEDS").unwrap_or("0..500".into());
     let (first, end) = seeds.split_once("..").expect("SEEDS is a range");
     let [first, end] = [first, end].map(|seed| seed.parse().expect("a seed"));
-    assert_no_false_alarm(
-        first..end,
-        &env::var("RUN_OPTIONS").unwrap_or("--both".into()),
-    );
+    first..end
+}
+
+/// `RUN_OPTIONS` replaces `--both`.
+#[apply(alone!)]
+fn manual_generated_plans_raise_no_false_alarm() {
+    let options = env::var("RUN_OPTIONS").unwrap_or("--both".into());
+    assert_no_false_alarm(generate, selected_seeds(), &options);
+}
+
+/// Writes the plans into `PLANS`, from where an optimized build can run thousands.
+#[apply(slow!)]
+fn manual_write_membership_plans() {
+    let dir = PathBuf::from(env::var_os("PLANS").expect("PLANS names a directory"));
+    fs::create_dir_all(&dir).expect("a directory");
+    for seed in selected_seeds() {
+        let plan = dir.join(format!("members-{seed}.yaml"));
+        fs::write(plan, membership::generate(seed).text).expect("written");
+    }
 }
 
 /// Plans in which paxosctl interferes with a node at a delicate moment: name, servers, faults, and the verdict in simulation.

@@ -51,7 +51,8 @@ pub(super) fn is_claimed(system: &System, kind: &FaultKind) -> bool {
             let may_lose = !description.crash.may_lose.is_zero();
             description.survives.claims(kind, may_lose)
         }
-        // The chat's guarantees cover every fault that leaves synced data intact.
+        // The chat's guarantees cover every fault that leaves synced data intact. The others need the budget of
+        // `generate/membership.rs`.
         None => !is_destructive(kind),
     }
 }

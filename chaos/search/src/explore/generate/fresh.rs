@@ -9,6 +9,7 @@ use super::TrialLayout;
 use super::actions::SafeAction;
 use super::dimensions::{Combinations, Draw};
 use super::epilogue::Epilogue;
+use super::membership::MAX_FOUNDERS;
 use super::schedule::Schedule;
 use super::strategies::{Background, Strategy};
 use super::traffic::{Traffic, Volume, write_operation};
@@ -330,6 +331,13 @@ impl Generator<'_> {
                     4,
                 ),
             ),
+            (
+                Strategy::Membership,
+                weight_if(
+                    profile.subject.base.system.description().is_none() && !is_saturating,
+                    14,
+                ),
+            ),
         ];
         if !in_turn && !grows && !kinds.is_empty() {
             strategies.extend(self.overlapping_strategies(schedule, is_saturating));
@@ -358,7 +366,7 @@ impl Generator<'_> {
         // Nothing tells when a new member holds all the data.
         let is_alone = self.is_plain()
             || grows
-            || strategy == Strategy::Destructive
+            || matches!(strategy, Strategy::Destructive | Strategy::Membership)
             || (in_turn && action.as_ref().is_some_and(|it| it.removes));
         let backgrounds = [
             (Background::None, if is_saturating { 30 } else { 8 }),
@@ -447,6 +455,13 @@ impl Generator<'_> {
                 self.profile.spare_intolerant(schedule);
                 schedule.destructive();
             }
+            _ if faults.strategy == Strategy::Membership => {
+                let founders = match subject.sizes[..] {
+                    [only] => only.into(),
+                    _ => schedule.rng.random_range(1..=MAX_FOUNDERS),
+                };
+                schedule.membership(founders);
+            }
             (Some(steps), _) if faults.in_turn => schedule.upgrade_in_turn(
                 steps,
                 (faults.strategy != Strategy::Quiet).then_some(faults.focus),
@@ -517,7 +532,10 @@ impl Generator<'_> {
                     end.max(last.unwrap_or_default().as_secs_f64() / schedule.pace + 4.0);
                 schedule.dense(faults.focus, 4.0);
             }
-            Strategy::Quiet | Strategy::Sequential | Strategy::Destructive => {}
+            Strategy::Quiet
+            | Strategy::Sequential
+            | Strategy::Destructive
+            | Strategy::Membership => {}
         }
         if faults.upgrades {
             schedule.end = schedule.end.max(end);

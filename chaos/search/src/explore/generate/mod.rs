@@ -9,6 +9,7 @@ mod elections;
 pub(super) mod epilogue;
 pub(super) mod episodes;
 pub(super) mod fresh;
+mod membership;
 mod orders;
 mod quorums;
 pub(super) mod races;

@@ -51,6 +51,8 @@ pub(in crate::explore) enum Strategy {
     Sequential,
     /// One fault that destroys synced data on one server.
     Destructive,
+    /// The chat's members change, and a minority of them loses its disks.
+    Membership,
 }
 
 impl Strategy {
@@ -68,6 +70,7 @@ impl Strategy {
             Strategy::Variation => "variation",
             Strategy::Sequential => "sequential",
             Strategy::Destructive => "destructive",
+            Strategy::Membership => "membership",
         }
     }
 
