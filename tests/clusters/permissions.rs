@@ -142,6 +142,24 @@ fn another_user_can_neither_read_nor_join_nor_stop_a_cluster() {
     live.down();
 }
 
+#[apply(fast!)]
+fn root_is_told_that_a_cluster_belongs_to_another_user() {
+    require(&[Need::Root]);
+    let workdir = workdir();
+    let program = workdir.path().join("program");
+    crate::support::copy_program(env!("CARGO_BIN_EXE_paxosctl"), &program);
+    std::os::unix::fs::chown(workdir.path(), Some(NOBODY), Some(NOBODY)).expect("given");
+    let mut up = workdir.clean_command(&program);
+    up.args(["up", "-d", "--servers", "1"]);
+    wait_for_exit(up.uid(NOBODY).gid(NOBODY).spawn().expect("started")).expect_code(0);
+    // The refusal may arrive before or after the request is sent.
+    for _ in 0..20 {
+        let ps = workdir.run(&["ps"]);
+        let expected = "error: the cluster belongs to another user\n";
+        assert_eq!(ps.expect_code(3).stderr, expected);
+    }
+}
+
 /// Writes the state as another machine or container would have written it.
 fn edit_state(workdir: &Workdir, changes: &[(&str, &str)]) {
     let path = workdir.path().join(STATE);

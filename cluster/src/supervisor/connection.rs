@@ -76,8 +76,12 @@ impl Connection {
     pub fn request(&mut self, request: &Request) -> Result<Response, Failure> {
         let mut line = serde_json::to_vec(request).expect("a request is JSON");
         line.push(b'\n');
-        let written = self.stream.get_mut().write_all(&line);
-        written.map_err(|error| self.failure(&error))?;
+        // A supervisor that has closed the connection may have sent its reason first.
+        if let Err(error) = self.stream.get_mut().write_all(&line)
+            && error.kind() != ErrorKind::BrokenPipe
+        {
+            return Err(self.failure(&error));
+        }
         let (timeout, grace) = match request {
             Request::Status | Request::Enter { .. } => (QUERY_TIMEOUT, INTERRUPT_GRACE),
             Request::AwaitReady { timeout } => {
