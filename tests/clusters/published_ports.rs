@@ -85,6 +85,10 @@ fn read_line(stream: &mut BufReader<TcpStream>) -> Result<String, ErrorKind> {
     read.map(|_| line).map_err(|error| error.kind())
 }
 
+fn is_refused(address: SocketAddr) -> bool {
+    TcpStream::connect(address).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+}
+
 #[apply(slow!)]
 fn published_connections_cross_the_switch() {
     let (cluster, _) = EchoCluster::up("", &["--publish"]);
@@ -106,17 +110,56 @@ fn published_connections_cross_the_switch() {
     assert_eq!(read_line(&mut blocked), Ok("s1 ping\n".into()));
 
     cluster.run(&["refuse", "published -> s2"]).expect_code(0);
-    assert_eq!(read_line(&mut send_ping(s2)).unwrap_or_default(), "");
+    assert!(is_refused(s2) && !is_refused(s1));
     cluster.run(&["heal"]).expect_code(0);
+    assert_eq!(read_line(&mut send_ping(s2)), Ok("s2 ping\n".into()));
 
     cluster
         .run(&["plan", "export", "-o", "again.yaml"])
         .expect_code(0);
     cluster.run(&["validate", "again.yaml"]).expect_code(0);
-    cluster.run(&["kill", "s2"]).expect_code(0);
-    assert_eq!(read_line(&mut send_ping(s2)).unwrap_or_default(), "");
+    for fault in ["kill", "stop"] {
+        cluster.run(&[fault, "s2"]).expect_code(0);
+        assert!(is_refused(s2), "{fault}");
+        let taken = TcpListener::bind(s2)
+            .map(drop)
+            .map_err(|error| error.kind());
+        assert_eq!(taken, Err(ErrorKind::AddrInUse));
+        cluster.run(&["heal"]).expect_code(0);
+        assert_eq!(read_line(&mut send_ping(s2)), Ok("s2 ping\n".into()));
+    }
     cluster.run(&["down"]).expect_code(0);
     assert_eq!(read_line(&mut blocked).unwrap_or_default(), "");
+}
+
+#[apply(slow!)]
+fn published_port_follows_its_listener() {
+    let (cluster, _) = EchoCluster::up("", &["-p", "7001"]);
+    let address = &cluster.ps()["nodes"][0]["published"][0]["address"];
+    let address: SocketAddr = serde_json::from_value(address.clone()).expect("an address");
+    assert!(is_refused(address));
+    let serve_once = ["exec", "s1", "--", "nc", "-l", "-p", "7001", "-e", "/echo"];
+    let mut command = cluster.0.isolate(cluster.0.workdir.command(&serve_once));
+    let server = command.spawn().expect("paxosctl starts");
+    drop(wait_until("the port opens", || {
+        TcpStream::connect(address).ok()
+    }));
+    wait_for_exit(server);
+    wait_until("the port closes", || is_refused(address).then_some(()));
+}
+
+#[apply(slow!)]
+fn ports_are_published_beside_the_leader_probe_of_a_role() {
+    require(&[Need::Hosts, Need::Program("busybox")]);
+    let cluster = EchoCluster(ImageUser::new());
+    let description = "version: 1
+roles:
+  web: {count: 1, start: 'busybox nc -ll -p 7000 -e cat', ready: {tcp: 7000}, leader: {run: echo s1}}
+";
+    cluster.0.workdir.write_file("web.yaml", description);
+    cluster.run(&["up", "web.yaml", "-d", "-p"]).expect_code(0);
+    let response = read_line(&mut send_ping(cluster.address(0)));
+    assert_eq!(response, Ok("ping\n".into()));
 }
 
 #[apply(slow!)]

@@ -14,7 +14,7 @@ use crate::state::{Clusters, SupervisedCluster};
 
 pub struct SupervisedExternal {
     /// Dropped before the backend, whose network it uses.
-    publisher: Option<Publisher>,
+    pub(super) publisher: Option<Publisher>,
     pub(super) backend: ExternalBackend,
     pub(super) feed: DashboardFeed,
     /// The contents of the state file.

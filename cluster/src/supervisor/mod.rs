@@ -16,6 +16,7 @@ mod faults;
 mod listener;
 mod log;
 mod publish;
+mod reserved_port;
 mod rpc;
 mod serve;
 mod socket;

@@ -2,33 +2,41 @@
 //!
 //! The proxy connects from a host of its own, so its packets cross the switch like those of any client, and link faults
 //! apply to them. A reset is passed on as a reset, and a connection attempt into a partition hangs.
+//!
+//! The kernel completes a handshake before the proxy learns of it. So a port can refuse a connection only by having no
+//! listener, and the supervisor opens and closes the listeners to mirror the nodes.
 
-use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
-use std::rc::Rc;
+use std::net::{SocketAddr, SocketAddrV4};
+use std::os::fd::AsRawFd;
+use std::sync::{Arc, Mutex};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
 use nix::libc;
-use nix::sys::socket::{setsockopt, sockopt};
+use nix::sys::socket::{Shutdown, setsockopt, shutdown, sockopt};
+use paxosctl_faults::link::{LinkFault, PacketPorts, Rule};
 use paxosctl_hosts::internal::address_of;
 use paxosctl_hosts::{Host, HostSpec, Network};
 use serde::{Deserialize, Serialize};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
-use tokio::task::{LocalSet, spawn_local};
 
-use crate::backend::external::{ExternalBackend, PublishRequest, PublishTarget};
+use super::reserved_port::ReservedPort;
+use crate::backend::external::{ExternalBackend, PUBLISHED_BLOCK, PublishRequest, PublishTarget};
+use crate::clock::monotonic;
 use crate::exit::Failure;
 use crate::output::note;
 use crate::private_fs;
 use crate::process::nth_address;
+use crate::sync_util::lock;
 
 /// The name under which faults select the published connections, as a client.
 pub const PUBLISHED_CLIENT: &str = "published";
-/// Third octet of that client's address.
-const ADDRESS_BLOCK: u8 = 96;
+/// The pause after a poll, as a multiple of its duration. It limits the CPU time while connections come and go.
+const POLL_PAUSE_FACTOR: u32 = 20;
 /// Pause after `accept` failed, which usually means that no file descriptor is left.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
@@ -44,7 +52,25 @@ pub struct PortMapping {
 #[derive(Debug)]
 pub struct Publisher {
     pub mappings: Vec<PortMapping>,
+    /// The link rules in force.
+    pub(super) rules: Vec<Rule>,
+    routes: Vec<Route>,
+    /// The nodes that have routes.
+    nodes: BTreeSet<String>,
+    /// The nodes' socket counts at the latest [`Publisher::sync`].
+    socket_counts: Vec<Option<u32>>,
+    next_poll: Duration,
+    host: Arc<Mutex<Host>>,
+    runtime: Handle,
     running: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
+}
+
+/// A loopback port and its target. It has a listener only while the target accepts connections.
+#[derive(Debug)]
+struct Route {
+    target: PublishTarget,
+    port: ReservedPort,
+    listener: Option<Arc<TcpListener>>,
 }
 
 impl Publisher {
@@ -75,35 +101,86 @@ impl Publisher {
             .enable_all()
             .build()?;
         let (mut mappings, mut routes) = (Vec::new(), Vec::new());
-        for (target, listener) in targets.iter().zip(bind_all(targets)?) {
+        for (target, port) in targets.iter().zip(bind_all(targets)?) {
             mappings.push(PortMapping {
                 node: target.node.clone(),
                 port: target.address.port(),
-                address: listener.local_addr()?,
+                address: port.address,
             });
-            listener.set_nonblocking(true)?;
-            let _context = runtime.enter();
-            routes.push((tokio::net::TcpListener::from_std(listener)?, target.clone()));
+            routes.push(Route {
+                target: target.clone(),
+                port,
+                listener: None,
+            });
         }
         // No node's name starts with a dot.
         let dir = cluster.dir().join(".published");
         private_fs::make_dir(&dir)?;
-        let spec = HostSpec::new(PUBLISHED_CLIENT, nth_address(ADDRESS_BLOCK, 0), &dir);
+        let spec = HostSpec::new(PUBLISHED_CLIENT, nth_address(PUBLISHED_BLOCK, 0), &dir);
         let host = Host::start(cluster.network(), &spec).map_err(io::Error::other)?;
-        let network = cluster.network().clone();
-        let (stop, stopped) = oneshot::channel();
-        let thread = Builder::new().name("publish".into()).spawn(move || {
-            let (host, tasks) = (Rc::new(RefCell::new(host)), LocalSet::new());
-            for (listener, to) in routes {
-                tasks.spawn_local(accept_loop(listener, to, network.clone(), Rc::clone(&host)));
-            }
-            let _ = tasks.block_on(&runtime, stopped);
-        })?;
-        Ok(Publisher {
+        let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
+        let run = move || drop(runtime.block_on(stopped));
+        let mut publisher = Publisher {
             mappings,
-            running: Some((stop, thread)),
-        })
+            rules: Vec::new(),
+            routes,
+            nodes: targets.iter().map(|target| target.node.clone()).collect(),
+            socket_counts: Vec::new(),
+            next_poll: Duration::ZERO,
+            host: Arc::new(Mutex::new(host)),
+            runtime: handle,
+            running: Some((stop, Builder::new().name("publish".into()).spawn(run)?)),
+        };
+        publisher.sync(cluster);
+        Ok(publisher)
     }
+
+    /// Follows nodes that open or close a port by themselves.
+    pub(super) fn poll(&mut self, cluster: &ExternalBackend) {
+        let began = monotonic();
+        if began >= self.next_poll && cluster.socket_counts(&self.nodes) != self.socket_counts {
+            self.sync(cluster);
+            self.next_poll = monotonic() + (monotonic() - began) * POLL_PAUSE_FACTOR;
+        }
+    }
+
+    /// Makes each port refuse connections if its node does not listen or a rule refuses them, and accept them otherwise.
+    pub(super) fn sync(&mut self, cluster: &ExternalBackend) {
+        self.socket_counts = cluster.socket_counts(&self.nodes);
+        let listeners = cluster.listeners(&self.nodes);
+        let _context = self.runtime.enter();
+        for Route {
+            target,
+            port,
+            listener,
+        } in &mut self.routes
+        {
+            let accepts = listeners.contains(&(&target.node, target.address.port()))
+                && !self.rules.iter().any(|rule| refuses_all(rule, target));
+            if !accepts && let Some(listener) = listener.take() {
+                // This takes effect at once, and ends the accept loop.
+                let _ = shutdown(listener.as_raw_fd(), Shutdown::Both);
+            } else if accepts && listener.is_none() {
+                let Ok(opened) = port.listen().and_then(TcpListener::from_std) else {
+                    // The next poll tries again.
+                    self.socket_counts.clear();
+                    continue;
+                };
+                let opened = Arc::clone(listener.insert(Arc::new(opened)));
+                let (network, host) = (cluster.network().clone(), Arc::clone(&self.host));
+                tokio::spawn(accept_loop(opened, target.clone(), network, host));
+            }
+        }
+    }
+}
+
+/// Whether a rule refuses every connection of the proxy to this target.
+fn refuses_all(rule: &Rule, target: &PublishTarget) -> bool {
+    rule.what == LinkFault::Refuse
+        && rule.probability >= 1.0
+        && ["*", PUBLISHED_CLIENT].contains(&rule.from.as_str())
+        && ["*", &target.node].contains(&rule.to.as_str())
+        && PacketPorts::Listener(target.address.port()).is_selected_by(&rule.ports)
 }
 
 impl Drop for Publisher {
@@ -115,47 +192,50 @@ impl Drop for Publisher {
     }
 }
 
-/// Binds one listener per target. Fixed ports go first, so that no free port that the kernel picks takes their place.
-fn bind_all(targets: &[PublishTarget]) -> io::Result<Vec<TcpListener>> {
-    let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+/// Reserves one port per target. Fixed ports go first, so that no free port that the kernel picks takes their place.
+fn bind_all(targets: &[PublishTarget]) -> io::Result<Vec<ReservedPort>> {
+    let bind = ReservedPort::bind;
     let fixed: Vec<_> = targets
         .iter()
         .map(|target| target.host_port.map(|port| (port, bind(port))))
         .collect();
-    let listeners = targets.iter().zip(fixed).map(|(target, fixed)| match fixed {
+    let ports = targets.iter().zip(fixed).map(|(target, fixed)| match fixed {
         None => bind(0),
-        Some((_, Ok(listener))) => Ok(listener),
+        Some((_, Ok(port))) => Ok(port),
         Some((wanted, Err(error))) => {
-            let listener = bind(0)?;
+            let port = bind(0)?;
             note(&format!(
                 "warning: cannot bind 127.0.0.1:{wanted}: {error}; port {} of {} is published at {} instead",
                 target.address.port(),
                 target.node,
-                listener.local_addr()?
+                port.address
             ));
-            Ok(listener)
+            Ok(port)
         }
     });
-    listeners.collect()
+    ports.collect()
 }
 
 async fn accept_loop(
-    listener: tokio::net::TcpListener,
+    listener: Arc<TcpListener>,
     to: PublishTarget,
     network: Network,
-    host: Rc<RefCell<Host>>,
+    host: Arc<Mutex<Host>>,
 ) {
     loop {
-        let Ok((mut client, _)) = listener.accept().await else {
-            tokio::time::sleep(ACCEPT_BACKOFF).await;
-            continue;
+        let mut client = match listener.accept().await {
+            Ok((client, _)) => client,
+            // The listener was shut down.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => return,
+            Err(_) => {
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
+                continue;
+            }
         };
         // A fault may have given the node a new address.
         let ip = address_of(&network, &to.node).unwrap_or(*to.address.ip());
-        let server = host
-            .borrow_mut()
-            .begin_connect(SocketAddrV4::new(ip, to.address.port()));
-        spawn_local(async move {
+        let server = lock(&host).begin_connect(SocketAddrV4::new(ip, to.address.port()));
+        tokio::spawn(async move {
             match server.and_then(TcpStream::from_std) {
                 Ok(mut server) => {
                     if relay(&mut client, &mut server).await.is_err() {

@@ -193,6 +193,9 @@ impl SupervisorState {
             system.observe(observation);
         }
         self.faults.advance(system);
+        if let Some((publisher, backend)) = system.publisher() {
+            publisher.poll(backend);
+        }
         self.probes.retain(|(job, responder)| {
             let server = system
                 .backend()
@@ -210,6 +213,7 @@ impl SupervisorState {
             }
             let is_over = missing.is_empty() || monotonic() >= *deadline;
             if is_over {
+                system.sync_published_ports();
                 responder.send(Response::Missing(missing));
             }
             !is_over

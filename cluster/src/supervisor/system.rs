@@ -7,8 +7,9 @@ use paxosctl_engine::under_test::{Backend, Observation};
 
 use super::chat::SupervisedChat;
 use super::external::SupervisedExternal;
+use super::publish::Publisher;
 use super::rpc::ClusterStatus;
-use crate::backend::external::ReadinessCheck;
+use crate::backend::external::{ExternalBackend, ReadinessCheck};
 use crate::exit::Failure;
 use crate::state::Clusters;
 
@@ -50,7 +51,27 @@ impl SupervisedSystem {
         }
     }
 
+    /// The proxy of the published ports, if there are any, and the nodes behind it.
+    pub(super) fn publisher(&mut self) -> Option<(&mut Publisher, &ExternalBackend)> {
+        match self {
+            SupervisedSystem::Chat(_) => None,
+            SupervisedSystem::External(external) => {
+                Some((external.publisher.as_mut()?, &external.backend))
+            }
+        }
+    }
+
+    /// Opens and closes the published ports, before a command learns that the nodes have changed.
+    pub(super) fn sync_published_ports(&mut self) {
+        if let Some((publisher, backend)) = self.publisher() {
+            publisher.sync(backend);
+        }
+    }
+
     pub(super) fn observe(&mut self, observation: Observation) {
+        if let Observation::Died { .. } | Observation::Fell { .. } = observation {
+            self.sync_published_ports();
+        }
         if let SupervisedSystem::External(external) = self {
             external.observe(observation);
         }

@@ -12,7 +12,7 @@ use paxosctl_hosts::internal::{LookupFault, set_directory, take_lookup_hits};
 use super::ExternalBackend;
 use crate::process::nth_address;
 
-/// Third octet of the first new address. The blocks up to the probe's are free.
+/// Third octet of the first new address. The blocks below that of the published ports are free.
 const NEW_BLOCK: u8 = 50;
 /// New addresses are reused after this many.
 const NEW_ADDRESSES: usize = 10_000;

@@ -71,7 +71,7 @@ pub use super::common::programs::{find_program, is_installed, missing_programs, 
 pub(crate) use file_operations::file_operations;
 pub(crate) use image::fetch_images;
 pub use image::{check_pinned, pin_images};
-pub(crate) use node_map::{OWN_SERVER, is_layer};
+pub(crate) use node_map::{OWN_SERVER, PUBLISHED_BLOCK, is_layer};
 pub use node_map::{remove_data, restore_data};
 pub(crate) use published_ports::{PublishRequest, PublishTarget};
 pub use restart_wait::ReadinessCheck;

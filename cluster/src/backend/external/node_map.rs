@@ -39,6 +39,8 @@ pub const OBSERVER: &str = "paxosctl";
 pub const PROBER: &str = "paxosctl.probes";
 /// The host of the operator actions that are retried. No fault affects it.
 pub const OPERATOR: &str = "paxosctl.operator";
+/// Third octet of the address from which published ports connect. [`NodeMap::new`] assigns the blocks from 93 to 99.
+pub const PUBLISHED_BLOCK: u8 = 92;
 /// Prefixes of the placeholders for a client's own server and for all servers. A port follows.
 pub const OWN_SERVER: &str = "{server:";
 pub const ALL_SERVERS: &str = "{servers:";

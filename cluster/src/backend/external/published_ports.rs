@@ -1,4 +1,5 @@
-//! Selects the ports that `up` publishes: those of the description, and those of `--publish`.
+//! Selects the ports that `up` publishes: those of the description, and those of `--publish`. Also finds out
+//! which of them have a listener.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,6 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4};
 use paxosctl_engine::system::PublishedPort;
 
 use super::ExternalBackend;
+use super::server::Server;
 
 /// The `st` column of a listening socket in `/proc/net/tcp`.
 const LISTEN: &str = "0A";
@@ -83,6 +85,37 @@ impl ExternalBackend {
             }
         }
         targets
+    }
+
+    /// The ports on which the named nodes listen now. The kernel takes milliseconds for each node, because it walks the
+    /// connection table of the whole machine.
+    pub(crate) fn listeners(&self, names: &BTreeSet<String>) -> BTreeSet<(&str, u16)> {
+        let mut listeners = BTreeSet::new();
+        for node in self.named_nodes(names) {
+            let ports = listening_ports(node.sandbox.host.init_pid(), node.sandbox.address);
+            listeners.extend(ports.into_iter().map(|port| (node.name.as_str(), port)));
+        }
+        listeners
+    }
+
+    /// The numbers of TCP sockets of the named nodes, which are a cheap sign that [`Self::listeners`] has changed.
+    pub(crate) fn socket_counts(&self, names: &BTreeSet<String>) -> Vec<Option<u32>> {
+        let count = |pid: u32, file: &str| {
+            let text = fs::read_to_string(format!("/proc/{pid}/net/{file}")).ok()?;
+            // `TCP: inuse 3 orphan 0 …`
+            let line = text.lines().find(|line| line.starts_with("TCP"))?;
+            line.split(' ').nth(2)?.parse().ok()
+        };
+        let pids = self
+            .named_nodes(names)
+            .map(|node| node.sandbox.host.init_pid());
+        pids.flat_map(|pid| [count(pid, "sockstat"), count(pid, "sockstat6")])
+            .collect()
+    }
+
+    fn named_nodes(&self, names: &BTreeSet<String>) -> impl Iterator<Item = &Server> {
+        let sidecars = self.sidecars.iter().map(|sidecar| &sidecar.server);
+        (self.servers.iter().chain(sidecars)).filter(|node| names.contains(&node.name))
     }
 }
 

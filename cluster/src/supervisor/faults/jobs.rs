@@ -156,6 +156,7 @@ impl FaultOwner {
                 || self.is_reconfiguring(&operation);
             if !is_active && self.is_ready(system, view, &mut operation) {
                 self.release_running_nodes(view);
+                system.sync_published_ports();
                 self.finish(operation);
                 return true;
             }

@@ -229,7 +229,10 @@ impl FaultOwner {
     ) -> Result<Vec<NodeChange>, BackendError> {
         let faults = self.table.values();
         if category == FaultCategory::Network {
-            let rules = faults.flat_map(|fault| fault.link_rules.clone()).collect();
+            let rules = Vec::from_iter(faults.flat_map(|fault| fault.link_rules.clone()));
+            if let Some((publisher, _)) = system.publisher() {
+                publisher.rules.clone_from(&rules);
+            }
             system.backend().apply(&Action::Links { rules })
         } else {
             let rules = Vec::from_iter(faults.flat_map(|fault| fault.server_rules.clone()));
