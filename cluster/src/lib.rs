@@ -24,6 +24,7 @@ mod randomness;
 mod redact;
 mod state;
 mod status_client;
+mod stderr_queue;
 mod supervisor;
 mod sync_util;
 
@@ -65,20 +66,16 @@ pub fn main() -> ExitCode {
 
 /// Prints a failure to stderr and converts the result to an exit code. After Ctrl-C, re-raises SIGINT instead.
 pub(crate) fn exit_code(result: Result<Exit, Failure>) -> ExitCode {
-    match result {
-        Ok(outcome) => ExitCode::from(outcome.code()),
-        Err(failure) => {
-            match &failure {
-                Failure::OutputClosed | Failure::Told { .. } => {}
-                Failure::Interrupted { .. } | Failure::Unfinished => {
-                    output::note(&failure.to_string());
-                }
-                other => output::note(&format!("error: {other}")),
-            }
-            if matches!(failure, Failure::Interrupted { signal } if signal == nix::libc::SIGINT) {
-                interrupt::die_of_ctrl_c();
-            }
-            ExitCode::from(failure.code())
+    match &result {
+        Ok(_) | Err(Failure::OutputClosed | Failure::Told { .. }) => {}
+        Err(failure @ (Failure::Interrupted { .. } | Failure::Unfinished)) => {
+            output::note(&failure.to_string());
         }
+        Err(failure) => output::note(&format!("error: {failure}")),
     }
+    stderr_queue::flush();
+    if matches!(result, Err(Failure::Interrupted { signal }) if signal == nix::libc::SIGINT) {
+        interrupt::die_of_ctrl_c();
+    }
+    ExitCode::from(result.map_or_else(|failure| failure.code(), Exit::code))
 }

@@ -50,8 +50,7 @@ pub fn note(line: &str) {
 
 /// Writes a CI workflow command to stderr, unescaped.
 pub fn command(line: &str) {
-    let mut err = std::io::stderr().lock();
-    let _ = writeln!(err, "{line}");
+    crate::stderr_queue::write_line(line);
 }
 
 /// stdout or stderr.

@@ -1,5 +1,6 @@
 //! Running clusters: their lifecycle, state, access and dashboard.
 
+mod abandoned;
 mod cluster_state;
 mod concurrent_commands;
 mod fault_owner;

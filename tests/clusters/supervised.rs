@@ -258,6 +258,25 @@ fn system_runs_until_down_and_restarts_from_its_disks() {
 }
 
 #[apply(fast!)]
+fn up_resumes_its_size_and_stops_without_its_directory() {
+    let workdir = workdir();
+    let _down = DownGuard(&workdir);
+    up(&workdir, &["--servers", "2"]).expect_code(0);
+    workdir.run(&["down"]).expect_code(0);
+    let refused = up(&workdir, &["--servers", "3"]);
+    let stderr = &refused.expect_code(2).stderr;
+    assert!(stderr.contains("; `--servers 2` resumes it"), "{stderr}");
+    up(&workdir, &[]).expect_code(0);
+    let before = processes(&workdir);
+    assert_eq!(before.len(), 3);
+    fs::remove_dir_all(workdir.path().join(".paxosctl")).expect("deleted");
+    wait_until("the cluster stops", || {
+        (!before.iter().copied().any(is_alive)).then_some(())
+    });
+    assert!(!workdir.path().join(".paxosctl").exists());
+}
+
+#[apply(fast!)]
 fn killing_the_supervisor_leaves_nothing() {
     let workdir = workdir();
     up(&workdir, &[]).expect_code(0);

@@ -15,7 +15,7 @@ pub struct UpArgs {
     /// description, or a Compose file
     #[arg(default_value = "chat", value_parser = PlanParser, hide_possible_values = true)]
     pub plan: PathBuf,
-    /// Number of servers [default: the plan's, or 3]
+    /// Number of servers [default: the plan's, else that of the cluster's data, else 3]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(paxosctl_engine::system::MAX_SERVERS)))]
     pub servers: Option<u16>,
     /// Run in the background: return as soon as the cluster is ready
@@ -53,7 +53,7 @@ pub struct UpArgs {
     /// Kind of storage for the servers' data; overrides the plan
     #[arg(long, value_enum, value_name = "KIND")]
     pub disk: Option<DiskArg>,
-    /// Start the servers on copies of DIR/s1, DIR/s2, …, such as a crash state saved by `crash`; needs --fresh if the cluster has data
+    /// Start the servers on copies of DIR/s1, DIR/s2, …, such as a crash state saved by `crash`; if the cluster has data, needs another --name, or --fresh
     #[arg(long, value_name = "DIR", conflicts_with = "restored")]
     pub on: Option<PathBuf>,
     /// Paxos chat only: the servers' directories were restored from backups of different times; continue from their

@@ -20,6 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Stops the named cluster, or every running cluster if `all` is set. Succeeds if nothing is running.
 pub fn down(clusters: &Clusters, name: Option<&str>, all: bool) -> Result<Exit, Failure> {
+    crate::stderr_queue::enable();
     let picked = if all {
         clusters.all()?
     } else {

@@ -5,6 +5,8 @@ pub(super) mod external;
 pub(super) mod source;
 
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::channel;
+use std::thread::Builder;
 
 use paxosctl_engine::name::runs_dir_name;
 use paxosctl_engine::plan::{DiskKind, Plan, add_arguments, shell_path};
@@ -18,6 +20,7 @@ use crate::interrupt::Interrupt;
 use crate::output::note;
 use crate::process::Identity;
 use crate::state::{AnyCluster, Clusters};
+use crate::stderr_queue;
 use crate::supervisor::run_detached;
 
 /// Validated arguments of `up`.
@@ -60,8 +63,15 @@ impl UpRequest {
                 shell_path(&args.plan)
             )));
         }
+        let name = args.name.unwrap_or_else(|| runs_dir_name(&plan.name));
+        check_name(&name)?;
         let server_dirs = args.on.as_deref().map(count_server_dirs).transpose()?;
-        if let Some(servers) = args.servers.or(server_dirs) {
+        let mut servers = args.servers.or(server_dirs);
+        // A plan requests its size, whereas that of a system is only a default.
+        if servers.is_none() && !args.fresh && !source::is_plan(&args.plan) {
+            servers = stored_size(&clusters, &name, &plan);
+        }
+        if let Some(servers) = servers {
             source::check_size(&plan, servers)?;
             plan.cluster.servers = servers;
             let is_there = |leader: &ServerId| leader.0 <= servers;
@@ -83,8 +93,6 @@ impl UpRequest {
             // Lets the dashboard inject power loss.
             plan.cluster.disk.get_or_insert(DiskKind::Breakable);
         }
-        let name = args.name.unwrap_or_else(|| runs_dir_name(&plan.name));
-        check_name(&name)?;
         let watcher = (args.watch && !args.detach).then(std::process::id);
         let owner = args.owner.or(watcher).map(|pid| {
             let unknown = || Failure::Usage(format!("--owner: there is no process {pid}"));
@@ -109,6 +117,31 @@ impl UpRequest {
             clusters,
         })
     }
+}
+
+/// The number of servers with which the plan's system can resume the cluster's data. A file that cannot be read is
+/// reported later, under the cluster's lock.
+fn stored_size(clusters: &Clusters, name: &str, plan: &Plan) -> Option<u16> {
+    let Some(description) = plan.system.description() else {
+        return Some(clusters.formation(name).ok()??.servers);
+    };
+    let stored = clusters.disks(name).ok()??;
+    let fits = stored.system == description.name && description.check_size(stored.servers).is_ok();
+    fits.then_some(stored.servers)
+}
+
+/// The error for stored data that the request does not fit. The remedies that keep the data come first, beginning with
+/// `--servers` if the data can be resumed with `size` servers.
+fn data_conflict(request: &UpRequest, contents: &str, size: Option<usize>) -> Failure {
+    let resume = match size {
+        Some(_) if request.on.is_some() => "`up` without `--on` resumes it, ".to_owned(),
+        Some(size) => format!("`--servers {size}` resumes it, "),
+        None => String::new(),
+    };
+    Failure::Usage(format!(
+        "{} contains data of {contents}; {resume}`--name` starts another cluster, `--fresh` deletes it",
+        request.clusters.cluster_dir(&request.name).display()
+    ))
 }
 
 /// Counts the server directories `s1`, `s2`, … in `dir`.
@@ -147,6 +180,7 @@ pub fn up(request: &UpRequest) -> Result<Exit, Failure> {
         return Ok(started);
     };
     let (clusters, name) = (&request.clusters, request.name.as_str());
+    stderr_queue::enable();
     let watched = watch::cluster(clusters, name, None, request.no_open);
     // If the dashboard ended without a signal or failure, another command already stopped the cluster.
     if after_watch == AfterWatch::Stop && watched.is_err() {
@@ -159,28 +193,43 @@ pub fn up(request: &UpRequest) -> Result<Exit, Failure> {
 /// returns once they are ready.
 fn start(request: &UpRequest) -> Result<Exit, Failure> {
     let (clusters, name) = (&request.clusters, request.name.as_str());
-    let start = |interrupt: &Interrupt| match request.plan.system.description() {
-        Some(description) => external::start(request, description, interrupt),
-        None => chat::start(request, interrupt),
-    };
-    let print_status = || {
-        if request.json {
-            ps::show(clusters, Some(name), true)?;
+    let start = |interrupt: &Interrupt| {
+        stderr_queue::enable();
+        match request.plan.system.description() {
+            Some(description) => external::start(request, description, interrupt),
+            None => chat::start(request, interrupt),
         }
-        Ok(Exit::Success)
     };
     if request.detach {
         run_detached(|handoff| {
             handoff.set(start(&Interrupt::install()?)?);
             Ok(Exit::Success)
         })?;
-        return print_status();
+        if request.json {
+            ps::show(clusters, Some(name), true)?;
+        }
+        return Ok(Exit::Success);
     }
     let interrupt = Interrupt::install()?;
     let supervisor = start(&interrupt)?;
     let _stderr = chat::forward_stderr(clusters, name)?;
-    print_status()?;
+    let (failures, status_failure) = channel();
+    if request.json {
+        // A full stdout blocks the thread that prints, which must not be the thread that stops the cluster.
+        let (clusters, name, interrupt) = (clusters.clone(), name.to_owned(), interrupt.clone());
+        let print_status = move || {
+            if let Err(failure) = ps::show(&clusters, Some(&name), true) {
+                let _ = failures.send(failure);
+                interrupt.cancel();
+            }
+        };
+        let spawned = Builder::new().name("status".into()).spawn(print_status);
+        spawned.map_err(|error| Failure::Cluster(format!("cannot start a thread: {error}")))?;
+    }
     supervisor.wait(&interrupt)?;
+    if let Ok(failure) = status_failure.try_recv() {
+        return Err(failure);
+    }
     note(&format!("the cluster `{name}` is down"));
     // Ctrl-C is the normal way to stop a foreground cluster, but scripts still need the exit code.
     interrupt.check()?;

@@ -162,7 +162,7 @@ pub fn killed_message(cluster: &AnyCluster) -> String {
             cluster.data_dir().display()
         )
     } else {
-        "`paxosctl up` starts it again".to_owned()
+        "`paxosctl up` starts it again, given the same system or plan and the same name".to_owned()
     };
     let name = cluster.name();
     format!(

@@ -23,6 +23,7 @@ use crate::exit::{Exit, Failure};
 use crate::interrupt::Interrupt;
 use crate::private_fs;
 use crate::process::open_files;
+use crate::stderr_queue;
 use crate::sync_util::lock;
 
 /// Interval for checking whether the command was interrupted.
@@ -96,6 +97,7 @@ fn run_child(
     let _ = set_name(c"paxosctl keeper");
     let slot = SupervisorSlot::default();
     let result = command(&slot);
+    stderr_queue::flush();
     let supervisor = slot.supervisor.into_inner();
     let supervisor = supervisor.unwrap_or_else(PoisonError::into_inner);
     // Start with a fresh interrupt: signals so far were meant for the command.
@@ -120,6 +122,7 @@ fn run_child(
     drop(result_pipe);
     if let Some(supervisor) = supervisor {
         let _ = supervisor.wait(&interrupt);
+        stderr_queue::flush();
     }
 }
 

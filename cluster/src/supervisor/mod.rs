@@ -14,8 +14,8 @@ mod dashboard_feed;
 mod external;
 mod faults;
 mod listener;
-mod log;
 mod publish;
+mod registration;
 mod reserved_port;
 mod rpc;
 mod serve;
@@ -28,7 +28,6 @@ pub use daemonize::{SupervisorSlot, run_detached};
 pub use dashboard_feed::DashboardData;
 pub use external::SupervisedExternal;
 pub use faults::{FaultCategory, ManualFault};
-pub use log::log;
 pub use publish::{PortMapping, Publisher};
 pub use rpc::{
     ClusterStatus, DiskSupport, FaultAction, FaultRequest, HealScope, Report, Request, Response,
@@ -36,3 +35,9 @@ pub use rpc::{
 };
 pub use serve::{Supervised, Supervisor};
 pub use system::SupervisedSystem;
+
+/// Writes a line to stderr, without waiting.
+pub fn log(line: &str) {
+    crate::stderr_queue::enable();
+    crate::output::note(line);
+}

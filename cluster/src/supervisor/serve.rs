@@ -10,6 +10,7 @@ use paxosctl_engine::under_test::{JobId, Observation};
 use super::faults::FaultOwner;
 use super::listener::{Requests, Responder, accept_loop};
 use super::log;
+use super::registration::Registration;
 use super::rpc::{ClusterStatus, Request, Response};
 use super::socket;
 use super::system::SupervisedSystem;
@@ -79,11 +80,14 @@ impl Supervisor {
         let dir = supervised.clusters.cluster_dir(&supervised.header.name);
         let failed = |error| Failure::file("create a socket in", &dir, error);
         let listener = socket::listen(&dir).map_err(failed)?;
+        let (clusters, name) = (&supervised.clusters, &supervised.header.name);
+        let registration = Registration::new(clusters, name).map_err(failed)?;
         let lock = lock_dir(&dir).map_err(|error| Failure::file("lock", &dir, error))?;
         supervised
             .clusters
             .begin_fault_records(&supervised.header)?;
         supervised.system.save_state(&supervised.clusters)?;
+        let is_of_run = (clusters.any(name)?).is_some_and(|cluster| cluster.is_of_run());
         let (requests, incoming) = channel();
         let failed = |error| Failure::Cluster(format!("cannot start a thread: {error}"));
         let sender = requests.clone();
@@ -97,6 +101,8 @@ impl Supervisor {
             let mut state = SupervisorState {
                 faults: FaultOwner::new(supervised.clusters.clone(), &supervised.header),
                 supervised,
+                registration,
+                is_of_run,
                 probes: Vec::new(),
                 waits: Vec::new(),
                 active_at: monotonic(),
@@ -113,8 +119,8 @@ impl Supervisor {
         })
     }
 
-    /// Returns when the cluster has stopped: another command stopped it, its owner exited, or we were interrupted and
-    /// stop it here.
+    /// Returns when the cluster has stopped: another command stopped it, its owner exited, its state was deleted, or we
+    /// were interrupted and stop it here. The process must then exit, which ends any remaining nodes.
     ///
     /// # Errors
     /// The supervisor failed. The cluster ended with it.
@@ -135,6 +141,9 @@ impl Supervisor {
 /// State of the supervisor's thread.
 struct SupervisorState {
     supervised: Supervised,
+    registration: Registration,
+    /// Whether the nodes' data is in a run's directory instead of the cluster's.
+    is_of_run: bool,
     faults: FaultOwner,
     /// The probes that locate a server.
     probes: Vec<(JobId, Responder)>,
@@ -151,6 +160,10 @@ impl SupervisorState {
             let timeout = self.poll_interval();
             let timeout = self.supervised.system.serve_dashboard(timeout);
             let received = incoming.recv_timeout(timeout).ok();
+            if self.registration.is_lost() {
+                log("the cluster's state was deleted");
+                return Responder::none();
+            }
             // A request sees everything that happened before it.
             self.advance();
             match received {
@@ -265,6 +278,14 @@ impl SupervisorState {
 
     /// Stops the cluster, and removes its state file once nothing of it is left.
     fn shut_down(mut self) {
+        if self.registration.is_lost() {
+            // The directory may belong to a new cluster by now, and a backend cleans up its files by path. The nodes
+            // die with this process instead.
+            if !self.is_of_run {
+                std::mem::forget(self.supervised.system);
+            }
+            return;
+        }
         self.faults.abandon(&mut self.supervised.system);
         drop((self.waits, self.supervised.system));
         let _ = (self.supervised.clusters).remove(&self.supervised.header.name);

@@ -11,7 +11,7 @@ use paxosctl_node::io::RealDisk;
 use paxosctl_node::wal::{self, Disk};
 
 use super::super::event_format::{count, describe};
-use super::{UpRequest, refuse_if_up, report_ready};
+use super::{UpRequest, data_conflict, refuse_if_up, report_ready};
 use crate::backend::chat::{ChatBackend, ClusterSpec};
 use crate::exit::Failure;
 use crate::interrupt::Interrupt;
@@ -95,12 +95,7 @@ pub(in crate::commands) fn supervised(
 fn formation(request: &UpRequest) -> Result<Formation, Failure> {
     let (name, servers) = (request.name.as_str(), request.plan.cluster.servers);
     if let Some(disks) = request.clusters.disks(name)? {
-        return Err(Failure::Usage(format!(
-            "{} contains data of {}; `--fresh` deletes it, `--name` starts another \
-             cluster",
-            request.clusters.cluster_dir(name).display(),
-            disks.system
-        )));
+        return Err(data_conflict(request, &disks.system, None));
     }
     if let Some(earlier) = request.clusters.formation(name)? {
         let members = earlier.members();
@@ -108,12 +103,9 @@ fn formation(request: &UpRequest) -> Result<Formation, Failure> {
         if [usize::from(earlier.servers), members.len()].contains(&servers.into()) {
             return Ok(earlier);
         }
-        return Err(Failure::Usage(format!(
-            "{} contains data of a Paxos chat with {} servers, but the plan has {servers}; `--fresh` deletes \
-             it, `--name` starts another cluster",
-            request.clusters.cluster_dir(name).display(),
-            members.len()
-        )));
+        let stored = count(members.len(), "server");
+        let contents = format!("a Paxos chat with {stored}, not {servers}");
+        return Err(data_conflict(request, &contents, Some(members.len())));
     }
     let formation = Formation::new(random_u64()?, servers);
     request.clusters.write_formation(name, &formation)?;

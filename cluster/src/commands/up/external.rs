@@ -8,7 +8,7 @@ use paxosctl_engine::under_test::{Observation, Readiness};
 use paxosctl_text::sanitize;
 
 use super::super::event_format::count;
-use super::{UpRequest, refuse_if_up, report_ready};
+use super::{UpRequest, data_conflict, refuse_if_up, report_ready, stored_size};
 use crate::backend::external::{
     ExternalBackend, InitialData, StartError, missing_programs, restore_data,
 };
@@ -77,7 +77,8 @@ pub(super) fn start(
             if request.on.is_none() && !matches!(error, StartError::Interrupted { .. }) =>
         {
             Failure::Cluster(format!(
-                "{error}\nthe servers were started on the data of an earlier `up`; `--fresh` deletes it"
+                "{error}\nthe servers were started on the data of an earlier `up`; `--name` starts another \
+                 cluster, `--fresh` deletes the data"
             ))
         }
         _ => error.into(),
@@ -167,17 +168,12 @@ fn disks(request: &UpRequest, description: &Description) -> Result<InitialData, 
     if request.fresh {
         return start_anew();
     }
-    let has_other_data = |contents: String| {
-        Err(Failure::Usage(format!(
-            "{} contains data of {contents}; `--fresh` deletes it, `--name` starts another cluster",
-            dir.display()
-        )))
-    };
     if let Some(chat) = clusters.formation(name)? {
-        return has_other_data(format!(
+        let contents = format!(
             "a Paxos chat with {}",
-            count(chat.servers.into(), "server")
-        ));
+            count(chat.members().len(), "server")
+        );
+        return Err(data_conflict(request, &contents, None));
     }
     match clusters.disks(name)? {
         Some(disks)
@@ -186,11 +182,12 @@ fn disks(request: &UpRequest, description: &Description) -> Result<InitialData, 
         {
             Ok(InitialData::Lived)
         }
-        Some(disks) => has_other_data(format!(
-            "{} of {}",
-            count(disks.servers.into(), "server"),
-            sanitize(&disks.system)
-        )),
+        Some(disks) => {
+            let stored = count(disks.servers.into(), "server");
+            let contents = format!("{stored} of {}", sanitize(&disks.system));
+            let size = stored_size(clusters, name, &request.plan);
+            Err(data_conflict(request, &contents, size.map(usize::from)))
+        }
         // Any leftover data is from servers that never became ready.
         None => start_anew(),
     }

@@ -139,6 +139,14 @@ pub(in crate::commands) fn load_as_external(source: &Path) -> Result<Plan, Failu
     })
 }
 
+/// Whether the argument names a plan, rather than a system or a Compose file.
+pub(super) fn is_plan(source: &Path) -> bool {
+    match plans::file(source) {
+        Some(file) => !is_description(&file) && !plan::is_compose(&file),
+        None => source != Path::new(system::BuiltIn::CHAT.name) && BuiltIn::find(source).is_some(),
+    }
+}
+
 /// Whether a file describes a system: plans have a `cluster`, and descriptions have `servers`.
 fn is_description(file: &Path) -> bool {
     let text = std::fs::read(file).unwrap_or_default();
