@@ -3,7 +3,7 @@
 //! A source, such as starvation or a sidecar's exit, examines the unqualified results and returns a [`Doubt`] for each check that it
 //! covers. [`apply`] combines the doubts, and its result does not depend on their order. docs/design/exemptions.md lists the sources.
 
-use super::{CheckBase, deviation, starvation};
+use super::{CheckBase, FaultImpact, deviation, starvation};
 use crate::check::spec::Subject;
 use crate::saved::result::{CheckResult, Outcome, ReasonCode, RunResult, ViolationKind};
 use crate::under_test::ExitStatus;
@@ -73,6 +73,7 @@ pub(crate) fn apply(checks: &mut [CheckResult], doubts: &[Doubt]) {
 /// `reads_end_us` is the end of the final reads, if the run went on after them.
 pub(crate) fn qualify(
     base: &CheckBase,
+    impact: &dyn FaultImpact,
     reads_end_us: Option<u64>,
     result: &mut RunResult,
     mut doubts: Vec<Doubt>,
@@ -81,6 +82,7 @@ pub(crate) fn qualify(
     doubts.extend(starvation::doubts(base, reads_end_us, result));
     apply(&mut result.checks, &doubts);
     result.machine = starvation::delays(base, &result.checks);
+    starvation::suspect(base, impact, result);
 }
 
 /// Whether any process of a server has crashed.

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_faults::link::LinkFault;
+use paxosctl_faults::link::{LinkFault, Rule};
 use paxosctl_text::count;
 
 use super::fault_impact::{
@@ -19,11 +19,18 @@ use super::fault_impact::{
     rules, why_ineffective,
 };
 use super::{CheckBase, FaultImpact, Findings, deviation};
+use crate::plan::TriggerEvent;
 use crate::saved::history::Injection;
 use crate::saved::result::{CheckResult, ReasonCode};
 
 /// Among this many generated link faults, at least one is expected to hit a message.
 const MIN_LINK_FAULTS_FOR_HIT: u64 = 4;
+/// This many acknowledgements during a fault show that the system was serving.
+const MIN_ACKS_DURING_FAULT: usize = 5;
+/// A node of a serving system is not taken to wait for a processor for this long.
+const LONG_FAULT_US: u64 = 1_000_000;
+/// Overload is not taken to reduce the throughput by more than this factor.
+const MAX_SLOWDOWN: u64 = 100;
 
 impl<'a> CheckBase<'a> {
     /// The injections by their fault and their number.
@@ -96,6 +103,41 @@ fn are_misses_excused(base: &CheckBase, impact: &dyn FaultImpact, firings: &[&In
         previous_us = now_us;
     }
     matches >= misses.max(1)
+}
+
+/// Whether a planned fault would have missed on an idle machine too: more progress would not have fired its trigger, or it met
+/// none of the work of a serving system. A short fault that selects nothing may have missed only because its nodes were waiting.
+pub(super) fn has_misdirected_fault(base: &CheckBase, impact: &dyn FaultImpact) -> bool {
+    let acks = &base.gaps.acks;
+    let missed_work = |firing: &Injection| {
+        let period = firing.in_force_us()..firing.healed_us().unwrap_or(base.record.end_us);
+        (matched_nothing(firing, impact) || impact.host_fault_problem(firing).is_some())
+            && acks.iter().filter(|at_us| period.contains(at_us)).count() >= MIN_ACKS_DURING_FAULT
+            && (period.end - period.start >= LONG_FAULT_US || !rules(firing).all(Rule::selects_all))
+    };
+    let mut planned = base
+        .plan
+        .faults
+        .iter()
+        .filter(|fault| fault.drawn_by.is_none());
+    planned.any(|fault| {
+        let mut firings = base
+            .injections
+            .iter()
+            .filter(|firing| firing.fault == fault.id);
+        if firings.clone().any(Injection::was_attempted) {
+            return firings.all(missed_work);
+        }
+        match fault.when.as_ref().map(|trigger| &trigger.event) {
+            Some(TriggerEvent::Acked(wanted)) => wanted / MAX_SLOWDOWN > acks.len() as u64,
+            Some(
+                TriggerEvent::LeaderChanged(_)
+                | TriggerEvent::Prints { .. }
+                | TriggerEvent::Match(_),
+            ) => true,
+            _ => false,
+        }
+    }) || !base.plan.random.is_empty()
 }
 
 pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {

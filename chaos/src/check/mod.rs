@@ -26,7 +26,7 @@ mod simulation;
 pub mod spec;
 #[cfg(test)]
 mod starting_tests;
-mod starvation;
+pub(crate) mod starvation;
 mod target;
 mod time_limits;
 pub(crate) mod traffic;

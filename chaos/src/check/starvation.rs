@@ -3,13 +3,16 @@
 //! A violation that waiting could undo is withdrawn if the run was *starved* while the time limit ran: it lost a notable
 //! share of that period to other work, and less than the limit remained. A system that had the whole limit in spite of
 //! the machine is accused, and so is one whose plan expects the violation.
+//!
+//! A run that is inconclusive for another reason keeps its checks, and names the machine if that is the likely cause.
 
 use std::time::Duration;
 
 use paxosctl_text::time;
 
+use super::fault_effective::has_misdirected_fault;
 use super::time_limits::time_limit;
-use super::{CheckBase, Doubt};
+use super::{CheckBase, Doubt, FaultImpact};
 use crate::check::spec::{CheckSpec, Timing};
 use crate::saved::history::{Phase, micros};
 use crate::saved::record::CpuWait;
@@ -18,7 +21,7 @@ use crate::saved::result::{CheckResult, InconclusiveCause, MachineDelays, Outcom
 
 /// The share of a period that must be lost to excuse a missed limit. Reports show the delay from this share on.
 pub(super) const STARVED_SHARE: f64 = 0.1;
-/// The same for a check that does not tell by how much its limit was missed.
+/// The same for a check that does not tell by how much its limit was missed, and for a lack of evidence.
 const SEVERELY_STARVED_SHARE: f64 = 0.25;
 /// Requests queue up behind a delay, so latency grows by this multiple of the lost share.
 const QUEUEING_FACTOR: f64 = 2.0;
@@ -57,12 +60,23 @@ pub(super) fn delays(base: &CheckBase, checks: &[CheckResult]) -> Option<Machine
 }
 
 pub(super) fn describe(lost: &CpuWait) -> String {
+    let wait = describe_wait(lost.waited_us, lost.to_us - lost.from_us);
+    format!("the machine was overloaded: {wait}")
+}
+
+pub(crate) fn describe_wait(waited_us: u64, period_us: u64) -> String {
     format!(
-        "the machine was overloaded: the run waited for a processor for {} of {}; \
-         repeat it with fewer jobs, or on an idle machine",
-        time(lost.waited_us),
-        time(lost.to_us - lost.from_us)
+        "the run waited for a processor for {} of {}; repeat it with fewer jobs, or on an idle machine",
+        time(waited_us),
+        time(period_us)
     )
+}
+
+/// Gives a severely starved run the machine as a provisional reason, which `decide_verdict` keeps only if the run's checks agree.
+pub(super) fn suspect(base: &CheckBase, impact: &dyn FaultImpact, result: &mut RunResult) {
+    if result.lost_share() >= SEVERELY_STARVED_SHARE && !has_misdirected_fault(base, impact) {
+        result.reasons.extend(result.overload_reason());
+    }
 }
 
 /// The loss within a period, if it was starved and left less than the limit.

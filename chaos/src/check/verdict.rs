@@ -5,7 +5,7 @@ use paxosctl_text::{count, time};
 use super::CheckBase;
 use super::doubt::{self, Doubt};
 use super::extent::faults_between;
-use crate::check::spec::Tag;
+use crate::check::spec::{Overload, Tag};
 use crate::plan::{Expect, Plan};
 use crate::saved::history::{HistoryEnding, Phase, RunRecord};
 use crate::saved::result::{
@@ -126,6 +126,12 @@ pub(crate) fn decide_verdict(result: &mut RunResult, record: &RunRecord, plan: &
     };
     let qualifying = result.checks.iter().filter(qualifies_verdict);
     reasons.extend(qualifying.map(Reason::inconclusive));
+    let codes = result.checks.iter().filter_map(CheckResult::reason);
+    if (verdict == Verdict::Inconclusive || is_incomplete)
+        && codes.map(ReasonCode::overload).max() == Some(Overload::Likely)
+    {
+        reasons.extend(result.overload().cloned());
+    }
     result.reasons = reasons;
     result.set_verdict(match is_incomplete {
         true => Verdict::Inconclusive,

@@ -23,6 +23,7 @@ enum ReasonKey {
     UnexpectedViolation(String),
     HistoryEndsEarly,
     NeverReady,
+    Overloaded,
     /// An error can come from any program, so only its words tell it from another.
     Aborted(Vec<String>),
 }
@@ -40,6 +41,7 @@ impl ReasonKey {
             }
             Reason::HistoryEndsEarly => ReasonKey::HistoryEndsEarly,
             Reason::NeverReady => ReasonKey::NeverReady,
+            Reason::Overloaded { .. } => ReasonKey::Overloaded,
             Reason::Aborted(_) => ReasonKey::Aborted(constant_words(&reason.first_line())),
         }
     }

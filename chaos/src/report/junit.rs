@@ -249,6 +249,7 @@ fn suite(result: &RunResult, class: &str) -> Suite {
                         withdrawn.more_violations,
                     );
                 }
+                text.extend(result.overload().map(|cause| format!("{cause}\n")));
                 if let Some(code) = check.reason().and_then(|code| remedies.take(&code)) {
                     let _ = writeln!(text, "{}", code.remedy_line());
                 }

@@ -129,7 +129,7 @@ fn row(result: &RunResult, earlier: Option<u64>) -> [String; 5] {
         (Some(seed), Some((check, damage))) => format!("as seed {seed}: {check}: {damage}"),
         (Some(seed), None) => format!("as seed {seed}"),
         (None, _) if result.reasons.is_empty() => changed_timing(result).unwrap_or_default(),
-        (None, _) => result.first_reason(),
+        (None, _) => result.brief_reason().unwrap_or_default(),
     };
     let (mark, seed) = (mark(result.effective_verdict()), result.seed.to_string());
     [

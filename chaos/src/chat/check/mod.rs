@@ -170,7 +170,7 @@ pub fn check_timed(context: &ChatContext, took: &mut dyn FnMut(&str, Duration)) 
             .extend(traffic::unexercised_note(context, context.requests()));
     }
     let doubts = total_loss::doubts(history, &result.checks);
-    check::doubt::qualify(context, None, &mut result, doubts);
+    check::doubt::qualify(context, context, None, &mut result, doubts);
     decide_verdict(&mut result, &history.course, context.plan);
     result
 }

@@ -3,6 +3,7 @@
 mod reasons;
 mod table;
 
+pub(crate) use reasons::Overload;
 pub use reasons::ReasonCode;
 
 #[derive(Debug)]

@@ -5,111 +5,123 @@
 
 use paxosctl_judge::txn;
 
+/// Whether an overloaded machine is the cause of a reason. Of a run's reasons, the greatest value counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Overload {
+    /// Waiting can cause the reason, but the plan or the description usually does.
+    Possible,
+    Likely,
+    /// The reason itself names the machine.
+    Stated,
+    /// Waiting cannot cause the reason, so the run would be inconclusive on an idle machine too.
+    Excluded,
+}
+
 macro_rules! reasons {
-    ($($name:ident $code:literal $meaning:literal $remedy:literal;)*) => {
+    ($($name:ident $code:literal $overload:ident $meaning:literal $remedy:literal;)*) => {
         /// Why a check is inconclusive. The check's evidence gives the details.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum ReasonCode {
             $(#[doc = $meaning] $name,)*
         }
 
-        /// Each reason with its code, meaning and remedy, in the order of the variants.
-        const REASONS: &[(ReasonCode, &str, &str, &str)] = &[$((ReasonCode::$name, $code, $meaning, $remedy),)*];
+        /// Each reason with its code, meaning, remedy and relation to overload, in the order of the variants.
+        const REASONS: &[(ReasonCode, &str, &str, &str, Overload)] = &[$((ReasonCode::$name, $code, $meaning, $remedy, Overload::$overload),)*];
     };
 }
 
 reasons! {
-    AnswerUnmatched "answer-unmatched" "The HTTP client's `answer` pointer matched no response, so every read returned nothing."
+    AnswerUnmatched "answer-unmatched" Excluded "The HTTP client's `answer` pointer matched no response, so every read returned nothing."
         "Compare the pointer with the quoted body; it has no wildcards. If the pointer is right, the data may be lost: let the load read before the first fault.";
-    SidecarExited "sidecar-exited" "A time limit was missed while a sidecar was down."
+    SidecarExited "sidecar-exited" Excluded "A time limit was missed while a sidecar was down."
         "Find the cause of the exit in the sidecar's log.";
-    FixedAddresses "fixed-addresses" "A server moved, and its peers were given its old address."
+    FixedAddresses "fixed-addresses" Excluded "A server moved, and its peers were given its old address."
         "Write `{name_or_ip}` for `{ip}` in the description's lists and advertised addresses.";
-    Deviation "deviation" "A step waited for another, so the run did not follow its plan."
+    Deviation "deviation" Likely "A step waited for another, so the run did not follow its plan."
         "Leave more time between the steps that the report names, or let one follow the other with `when: {after: NAME}`.";
-    OmittedFault "omitted-fault" "The violated check may depend on a planned fault that was not injected, or whose command failed."
+    OmittedFault "omitted-fault" Possible "The violated check may depend on a planned fault that was not injected, or whose command failed."
         "Resolve what `faults-bit` reports, or declare the operator action `safe` if it is.";
-    Starved "starved" "The machine was overloaded for long enough to explain a missed time limit."
+    Starved "starved" Stated "The machine was overloaded for long enough to explain a missed time limit."
         "Lower `--jobs`, then the loads' `clients` and `rate`, or use an idle machine.";
-    DataOutsideDisk "data-outside-disk" "A server stored data outside its breakable disk."
+    DataOutsideDisk "data-outside-disk" Excluded "A server stored data outside its breakable disk."
         "Store the data in `{dir}` or, for an image, in an unshared directory of `volumes`.";
-    SimulationLimit "simulation-limit" "A simulated program made a call that is not modelled, or was throttled."
+    SimulationLimit "simulation-limit" Excluded "A simulated program made a call that is not modelled, or was throttled."
         "Repeat the run without `--sim`.";
-    ReplayDiverged "replay-diverged" "The replay of a simulated run differs from the saved run."
+    ReplayDiverged "replay-diverged" Excluded "The replay of a simulated run differs from the saved run."
         "Use the same programs, files and release of paxosctl as the saved run.";
-    HistoryModified "history-modified" "The history differs from the one that the run saved."
+    HistoryModified "history-modified" Excluded "The history differs from the one that the run saved."
         "Restore the original `history.jsonl`, or repeat the run.";
-    CommandNotStarted "command-not-started" "A command of the test, or a program that it runs, was not found."
+    CommandNotStarted "command-not-started" Excluded "A command of the test, or a program that it runs, was not found."
         "Commands run in the shared directory: write `{here}/FILE` for your files, make scripts executable, and try `paxosctl system check --try`.";
-    FailedFast "failed-fast" "The run ended at its first violation."
+    FailedFast "failed-fast" Excluded "The run ended at its first violation."
         "Remove `fail_fast` to get the results of the remaining checks.";
-    EndedEarly "ended-early" "The run ended before the check had its evidence."
+    EndedEarly "ended-early" Likely "The run ended before the check had its evidence."
         "Let the run finish, with traffic that lasts beyond the plan's time limits.";
-    FaultNotInjected "fault-not-injected" "A fault's trigger never fired, or its target was not found."
+    FaultNotInjected "fault-not-injected" Likely "A fault's trigger never fired, or its target was not found."
         "Compare the trigger with the logs, and lengthen the traffic. If the leader was unknown, inject the fault later or name a server.";
-    FaultIneffective "fault-ineffective" "A fault failed or had no effect, or too few random faults had one."
+    FaultIneffective "fault-ineffective" Likely "A fault failed or had no effect, or too few random faults had one."
         "If an action or a fault failed, fix the quoted error. If it had no effect, aim it at a running server, or at a link, port or file that is in use. For `random`, try another seed or a longer period.";
-    JoinUnconfirmed "join-unconfirmed" "Nothing shows that any server joined a cluster that began with one member."
+    JoinUnconfirmed "join-unconfirmed" Possible "Nothing shows that any server joined a cluster that began with one member."
         "Add a `digest` to the description (a `queue` must not be empty when the traffic ends), or kill the first server during the traffic, for longer than a failover takes. If every server should answer clients, read the new servers' logs.";
-    SkewMissed "skew-missed" "A clock fault did not reach the server's own program."
+    SkewMissed "skew-missed" Excluded "A clock fault did not reach the server's own program."
         "Run a server program whose clock can be skewed, or remove the clock fault.";
-    EventMissing "event-missing" "A required event did not occur, or cannot be observed."
+    EventMissing "event-missing" Possible "A required event did not occur, or cannot be observed."
         "Compare the event's text with the logs, and configure the system to reach the event sooner.";
-    EventsUnobserved "events-unobserved" "A forbidden event may have occurred without being observed."
+    EventsUnobserved "events-unobserved" Excluded "A forbidden event may have occurred without being observed."
         "Forbid a function only with `--sim`, and a file operation only on a breakable disk. Lower the log level if a log was truncated.";
-    FewSamples "few-samples" "A server's resources were not measured for long enough to judge their growth."
+    FewSamples "few-samples" Possible "A server's resources were not measured for long enough to judge their growth."
         "Let every server run for a second beyond `warm_up` without a restart. Its processes and its directory must be readable.";
-    LoadIneffective "load-ineffective" "A load command did not succeed, or did not reach the system."
+    LoadIneffective "load-ineffective" Possible "A load command did not succeed, or did not reach the system."
         "Fix the quoted error. Give a command that keeps running `long: true`, one with a duration `{seconds}`, and a slow one a longer `timeout`.";
-    CommandUndecided "command-undecided" "A check command was cut short, exited with a code that `violates` does not list, or was not run."
+    CommandUndecided "command-undecided" Possible "A check command was cut short, exited with a code that `violates` does not list, or was not run."
         "Read the quoted output. Raise the check's `timeout`, or `settle` for a driver. If faults kill drivers, check with `eventually_`.";
-    NoChecks "no-checks" "Load commands ran, but no check command and no assertion judged the result."
+    NoChecks "no-checks" Excluded "Load commands ran, but no check command and no assertion judged the result."
         "Add `checks` to the description.";
-    NoTraffic "no-traffic" "Nothing was sent, acknowledged or read, in the run or by one load."
+    NoTraffic "no-traffic" Likely "Nothing was sent, acknowledged or read, in the run or by one load."
         "Give the plan a load that writes and reads. `paxosctl system check --try` tests the client.";
-    NoTrafficAtFault "no-traffic-at-fault" "There was too little traffic before, during or after a fault."
+    NoTrafficAtFault "no-traffic-at-fault" Likely "There was too little traffic before, during or after a fault."
         "Start the load earlier, or let it continue until the system has recovered.";
-    TooManyErrors "too-many-errors" "Nearly all operations outside faults, or all writes to a key, ended in errors; or errors lasted after a server was removed."
+    TooManyErrors "too-many-errors" Likely "Nearly all operations outside faults, or all writes to a key, ended in errors; or errors lasted after a server was removed."
         "Fix the quoted error. `paxosctl system check --try` tests the client.";
-    WritesStalled "writes-stalled" "Writes stopped succeeding, and no later write shows whether they came back."
+    WritesStalled "writes-stalled" Likely "Writes stopped succeeding, and no later write shows whether they came back."
         "Read the servers' logs, and lengthen the traffic to see whether the system recovers.";
-    OutageUnclear "outage-unclear" "An outage may have exceeded its limit, but is not proven to."
+    OutageUnclear "outage-unclear" Likely "An outage may have exceeded its limit, but is not proven to."
         "Move the limit out of the reported range. If there was no probe, allow one, or add a steady load of writes on all servers.";
-    ScriptFailed "script-failed" "A scripted operation or message with an expectation did not complete."
+    ScriptFailed "script-failed" Likely "A scripted operation or message with an expectation did not complete."
         "Move that line of the plan to a time at which its client can reach a quorum.";
-    NothingCompared "nothing-compared" "The history has nothing that could have violated the check."
+    NothingCompared "nothing-compared" Possible "The history has nothing that could have violated the check."
         "Use several clients that both write and read the same keys, and check that their responses have the workload's form.";
-    NoDataAcrossFault "no-data-across-fault" "No data from before a fault was read after it, so a loss would not show."
+    NoDataAcrossFault "no-data-across-fault" Possible "No data from before a fault was read after it, so a loss would not show."
         "Write a key before the fault and leave it unchanged, leave elements in the queue, or use the `set` workload.";
-    FinalReads "final-reads" "The final reads are missing or incomplete."
+    FinalReads "final-reads" Likely "The final reads are missing or incomplete."
         "Read the servers' logs, and raise `settle` if they were still recovering. An imported history must end with reads of everything.";
-    KeysUnread "keys-unread" "The final read of a written key kept failing."
+    KeysUnread "keys-unread" Likely "The final read of a written key kept failing."
         "Read the logs of the servers that hold the key, and raise `settle` if they were still recovering.";
-    StillConverging "still-converging" "Replicas, watches or clients were still catching up at the end."
+    StillConverging "still-converging" Likely "Replicas, watches or clients were still catching up at the end."
         "Raise `settle`, and leave state that keeps changing out of the digest.";
-    DigestMissing "digest-missing" "The digest command failed, or printed nothing for a replica."
+    DigestMissing "digest-missing" Possible "The digest command failed, or printed nothing for a replica."
         "Try the command with `paxosctl exec`, and read the log of that server.";
-    LogsMissing "logs-missing" "The logs or records of the chat's servers are missing or incomplete."
+    LogsMissing "logs-missing" Possible "The logs or records of the chat's servers are missing or incomplete."
         "Read the servers' output in `nodes/`, and let the run finish with every server running.";
-    DisksLost "disks-lost" "The faults damaged so many of the chat's disks that no quorum remembers the log."
+    DisksLost "disks-lost" Excluded "The faults damaged so many of the chat's disks that no quorum remembers the log."
         "Damage the disks of only a minority of the servers.";
-    WatchCompacted "watch-compacted" "Compactions ended the watches before they could be checked."
+    WatchCompacted "watch-compacted" Possible "Compactions ended the watches before they could be checked."
         "Compact less often, and check the revision that the client reports for a compaction.";
-    MalformedResponse "malformed-response" "An operation or its response does not follow the workload's protocol."
+    MalformedResponse "malformed-response" Excluded "An operation or its response does not follow the workload's protocol."
         "Correct the client. `paxosctl system check --try` tests it.";
-    KeyIgnored "key-ignored" "The client or the server keeps one collection for all keys."
+    KeyIgnored "key-ignored" Excluded "The client or the server keeps one collection for all keys."
         "Store a separate collection for each key, or set `keys: 1` in the load.";
-    AmbiguousHistory "ambiguous-history" "The checker cannot tell what some operations did."
+    AmbiguousHistory "ambiguous-history" Possible "The checker cannot tell what some operations did."
         "Write unique values, and make the client report definite outcomes in the workload's form. Sets and logs reveal more than registers.";
-    SearchLimit "search-limit" "The checker reached a limit of its search."
+    SearchLimit "search-limit" Possible "The checker reached a limit of its search."
         "Use more keys, fewer clients or a shorter load. For a history file, raise `--budget-seconds` if the time ran out.";
-    UnclearExit "unclear-exit" "A server that was being removed may have crashed."
+    UnclearExit "unclear-exit" Possible "A server that was being removed may have crashed."
         "Read its log. If it exits that way by design, set `may_abort: true` in the action.";
-    AssertionsUnread "assertions-unread" "Some of the system's assertions could not be read."
+    AssertionsUnread "assertions-unread" Excluded "Some of the system's assertions could not be read."
         "Make each process append whole, valid lines to the file in `ANTITHESIS_SDK_LOCAL_OUTPUT`.";
-    FewCrashStates "few-crash-states" "Too few crash states were tested in which a write must survive."
+    FewCrashStates "few-crash-states" Possible "Too few crash states were tested in which a write must survive."
         "Raise `--for`, and record a load with acknowledged writes that are older than `may_lose`. A queue must be drained at the end.";
-    Unreproduced "unreproduced" "A crash state returned wrong data once, but not again."
+    Unreproduced "unreproduced" Excluded "A crash state returned wrong data once, but not again."
         "Repeat the test with another `--seed`.";
 }
 
@@ -133,6 +145,10 @@ impl ReasonCode {
         REASONS[self as usize].1
     }
 
+    pub(crate) fn overload(self) -> Overload {
+        REASONS[self as usize].4
+    }
+
     /// The line that reports print under the verdict.
     pub(crate) fn remedy_line(self) -> String {
         format!("remedy ({}): {}", self.code(), REASONS[self as usize].3)
@@ -141,8 +157,8 @@ impl ReasonCode {
     /// The table of reasons in `docs/troubleshooting.md`.
     pub fn manual_table() -> String {
         let rows = REASONS.iter();
-        let rows =
-            rows.map(|(_, code, meaning, remedy)| format!("| `{code}` | {meaning} | {remedy} |\n"));
+        let rows = rows
+            .map(|(_, code, meaning, remedy, _)| format!("| `{code}` | {meaning} | {remedy} |\n"));
         "| code | meaning | remedy |\n|---|---|---|\n".to_owned() + &rows.collect::<String>()
     }
 }

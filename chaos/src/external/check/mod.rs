@@ -163,7 +163,13 @@ pub fn judge_context(context: &Context) -> RunResult {
     result.leader_keys = rows::leader_keys(context, &result.groups);
     result.extend(checks);
 
-    check::doubt::qualify(context, final_reads_end_us(context), &mut result, doubts);
+    check::doubt::qualify(
+        context,
+        context,
+        final_reads_end_us(context),
+        &mut result,
+        doubts,
+    );
     result.extend(storage::check(context, &result.checks));
     result.extend(clock_skew::check(context, &result.checks));
     result.events = events::counts(context);

@@ -11,7 +11,7 @@ use crate::saved::result::{Outcome, Verdict};
 use crate::under_test::{Action, LinkHits, MessageCounts, NodeChange};
 
 /// Cuts a link from 300 to 500 ms.
-fn cut(run: &mut SyntheticRun) {
+pub(super) fn cut(run: &mut SyntheticRun) {
     let links = ["s1->s2".to_owned()];
     let rule = Rule {
         id: "f1".to_owned(),

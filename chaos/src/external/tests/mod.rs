@@ -20,6 +20,7 @@ mod limits;
 mod link_faults;
 mod omitted_faults;
 mod outages;
+mod overload;
 mod reading;
 mod recoveries;
 mod reference;

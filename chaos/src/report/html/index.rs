@@ -9,7 +9,7 @@ use crate::report::notes::changed_timing;
 use crate::report::phrases;
 use crate::report::real_vs_sim::{COMPARISON_HEADER, compare_modes};
 use crate::report::text::count;
-use crate::saved::result::{Reason, RunResult, Verdict};
+use crate::saved::result::{RunResult, Verdict};
 
 /// Renders one row per run, failures first, each with a link to its own page. A pass without a page is only counted.
 pub fn html_index<'a>(runs: impl IntoIterator<Item = (&'a RunResult, Option<PathBuf>)>) -> String {
@@ -19,7 +19,7 @@ pub fn html_index<'a>(runs: impl IntoIterator<Item = (&'a RunResult, Option<Path
         .iter()
         .filter(|(result, file)| file.is_some() || !result.passed());
     let rows = listed.map(|(result, file)| {
-        let reason = result.reasons.first().map(Reason::first_line);
+        let reason = result.brief_reason();
         let cells = vec![
             HtmlCell::text(result.verdict_label()),
             match file {

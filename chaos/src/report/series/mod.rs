@@ -62,6 +62,9 @@ pub struct FailedRun {
     /// The damage of each violated check, the gravest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub damage: Vec<CheckDamage>,
+    /// The percentage of its time that the run waited for a processor, if that is the likely cause of its verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    overload_percent: Option<u8>,
     /// Command that reproduces the run.
     pub command: String,
 }
@@ -95,6 +98,7 @@ impl FailedRun {
         let signatures = FailureSignature::all(result);
         let earlier = groups.earlier_seed(result);
         let reason = result.reasons.first().map(Reason::first_line);
+        let is_overloaded = result.overload().is_some() || result.is_undecided_by_starvation();
         Some(FailedRun {
             seed: result.seed,
             verdict: result.effective_verdict(),
@@ -103,6 +107,7 @@ impl FailedRun {
             reason: if earlier.is_none() { reason } else { None },
             signatures: signatures.iter().map(ToString::to_string).collect(),
             damage: damages.collect(),
+            overload_percent: is_overloaded.then(|| (100.0 * result.lost_share()).round() as u8),
             command: result.command.clone(),
         })
     }
@@ -248,6 +253,7 @@ impl PassCounts {
         self.replacement_note()
             .into_iter()
             .chain(self.delayed_passes.note())
+            .chain(self.overload_note())
             .chain(self.panic_note())
             .chain(self.shortfall_warning())
     }
@@ -255,6 +261,17 @@ impl PassCounts {
     fn shortfall_warning(&self) -> Option<String> {
         let shortfall = self.shortfall?;
         (self.count_of(Verdict::Violated) == 0).then(|| shortfall.warning(&self.name()))
+    }
+
+    fn overload_note(&self) -> Option<String> {
+        let percents = self.failed.iter().filter_map(|run| run.overload_percent);
+        let runs = count(percents.clone().count() as u64, "inconclusive run");
+        Some(format!(
+            "note: the machine was overloaded, which is the likely cause of {runs} of {}: waiting for a processor \
+             took up to {} % of a run; lower `--jobs`, or use an idle machine",
+            self.name(),
+            percents.max()?
+        ))
     }
 
     fn panic_note(&self) -> Option<String> {

@@ -38,6 +38,7 @@ impl Series {
             }
             text += &replacements(counts, columns);
             let notes = [
+                counts.overload_note(),
                 counts.panic_note(),
                 counts.delayed_passes.note(),
                 counts.shortfall_warning(),

@@ -5,6 +5,7 @@ use std::fmt;
 use super::{
     CheckResult, Damage, FailureSignature, InconclusiveCause, Outcome, RunResult, Verdict,
 };
+use crate::check::starvation::describe_wait;
 
 /// Separates the damage from the first violation in the text of a [`Reason::Violated`].
 pub(crate) const EXAMPLE: &str = "; example: ";
@@ -40,6 +41,8 @@ pub enum Reason {
     HistoryEndsEarly,
     /// The cluster did not become ready.
     NeverReady,
+    /// An overloaded machine is the likely cause of the run's inconclusive checks.
+    Overloaded { waited_us: u64, duration_us: u64 },
     /// A signal or an error stopped the run, or prevented its start.
     Aborted(String),
 }
@@ -72,6 +75,7 @@ impl Reason {
             | Reason::UnexpectedViolation { .. }
             | Reason::HistoryEndsEarly
             | Reason::NeverReady
+            | Reason::Overloaded { .. }
             | Reason::Aborted(_) => None,
         }
     }
@@ -125,6 +129,16 @@ impl fmt::Display for Reason {
                 "history.jsonl ends early: the run was killed, or the file was truncated",
             ),
             Reason::NeverReady => f.write_str("the cluster was never ready: nothing was run"),
+            Reason::Overloaded {
+                waited_us,
+                duration_us,
+            } => {
+                let wait = describe_wait(*waited_us, *duration_us);
+                write!(
+                    f,
+                    "the machine was overloaded, which is the likely cause: {wait}"
+                )
+            }
             Reason::Aborted(error) => f.write_str(error),
         }
     }
@@ -145,6 +159,26 @@ impl RunResult {
         }
         // An unexpected violation would have decided an inconclusive run.
         has_expectations || self.expected || self.verdict == Verdict::Inconclusive
+    }
+
+    /// The reason that names the run's wait for a processor, whether or not the run has that reason.
+    pub(crate) fn overload_reason(&self) -> Option<Reason> {
+        Some(Reason::Overloaded {
+            waited_us: self.machine?.cpu_wait_us,
+            duration_us: self.duration_us,
+        })
+    }
+
+    /// The [`Reason::Overloaded`] of the run, if it has one.
+    pub(crate) fn overload(&self) -> Option<&Reason> {
+        (self.reasons.iter()).find(|reason| matches!(reason, Reason::Overloaded { .. }))
+    }
+
+    /// The first line of the first reason, followed by the overload that is its likely cause.
+    pub(crate) fn brief_reason(&self) -> Option<String> {
+        let first = self.reasons.first()?.first_line();
+        let cause = self.overload().map(|cause| format!("; {cause}"));
+        Some(first + &cause.unwrap_or_default())
     }
 
     /// The text of each reason.

@@ -156,7 +156,9 @@ fn reason_of(result: &RunResult, text: &str) -> Reason {
             cause: check.cause,
             evidence: rest.to_owned(),
         },
-        None => parse_reason(text),
+        None => (result.overload_reason())
+            .filter(|reason| reason.to_string() == text)
+            .unwrap_or_else(|| parse_reason(text)),
     }
 }
 

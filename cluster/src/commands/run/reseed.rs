@@ -100,7 +100,7 @@ fn tested_nothing(result: &RunResult) -> bool {
         && result
             .reasons
             .iter()
-            .all(|it| matches!(it, Reason::Inconclusive { .. }))
+            .all(|it| matches!(it, Reason::Inconclusive { .. } | Reason::Overloaded { .. }))
 }
 
 #[cfg(test)]
@@ -132,6 +132,14 @@ mod tests {
             (Outcome::Inconclusive, None, false),
             (Outcome::Violated, None, false),
             (Outcome::Holds, Some(Reason::HistoryEndsEarly), false),
+            (
+                Outcome::Holds,
+                Some(Reason::Overloaded {
+                    waited_us: 1,
+                    duration_us: 2,
+                }),
+                true,
+            ),
         ] {
             let mut result = RunResult::could_not_run("plan", 1, "", String::new());
             let checks = [("faults-bit", Outcome::Inconclusive), ("lost", lost)];
