@@ -11,7 +11,7 @@ use paxosctl_node::ids::ClientId;
 use paxosctl_node::io::{
     self, BalancerConfig, ClientConfig, ClientWork, OnDamage, ServerAddresses, ServerConfig,
 };
-use paxosctl_node::planted::{self, UnknownBug};
+use paxosctl_node::planted::{self, Bug, UnknownBug};
 use paxosctl_node::wire::ClusterKey;
 
 use crate::cli::{CompanionArgs, NodeArgs, NodeCommand, OnDamageArg};
@@ -21,7 +21,7 @@ use crate::process::{close_inherited, die_with_parent, lock_dir};
 use crate::state::{SecretError, read_secret};
 
 /// Environment variable that names a bug to plant, in builds that include planted bugs.
-const PLANTED_BUG_VAR: &str = "PAXOSCTL_PLANTED_BUG";
+pub(super) const PLANTED_BUG_VAR: &str = "PAXOSCTL_PLANTED_BUG";
 
 /// A node to run.
 #[derive(Debug, Clone)]
@@ -181,8 +181,8 @@ fn check_members(members: &[(ServerId, SocketAddr)], has_changed: bool) -> Resul
 
 pub fn node(request: NodeRequest) -> Result<Exit, Failure> {
     close_inherited();
-    if planted::AVAILABLE {
-        plant_bug()?;
+    if let Some(bug) = planted_bug()? {
+        planted::plant_in_process(bug).map_err(|error| Failure::Usage(error.to_string()))?;
     }
     apply_privacy(&request.kind);
     std::fs::create_dir_all(&request.dir)
@@ -202,13 +202,13 @@ pub fn node(request: NodeRequest) -> Result<Exit, Failure> {
     Ok(Exit::Success)
 }
 
-fn plant_bug() -> Result<(), Failure> {
-    let Some(name) = std::env::var_os(PLANTED_BUG_VAR) else {
-        return Ok(());
+/// The bug that the environment plants in the chat's nodes.
+pub(super) fn planted_bug() -> Result<Option<Bug>, Failure> {
+    let (true, Some(name)) = (planted::AVAILABLE, std::env::var_os(PLANTED_BUG_VAR)) else {
+        return Ok(None);
     };
     let usage = |error: UnknownBug| Failure::Usage(format!("{PLANTED_BUG_VAR}: {error}"));
-    let bug = name.to_string_lossy().parse().map_err(usage)?;
-    planted::plant_in_process(bug).map_err(|error| Failure::Usage(error.to_string()))
+    name.to_string_lossy().parse().map(Some).map_err(usage)
 }
 
 #[cfg(test)]

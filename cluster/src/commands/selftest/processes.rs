@@ -6,13 +6,11 @@ use paxosctl_engine::saved::result::RunResult;
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_node::planted::Bug;
 
+use super::super::node::PLANTED_BUG_VAR;
 use super::super::subprocess_run::SubprocessRun;
 use super::{Baseline, SelftestRequest};
 use crate::exit::Failure;
 use crate::interrupt::Interrupt;
-
-/// Environment variable that the nodes read at startup.
-const PLANTED_BUG_VAR: &str = "PAXOSCTL_PLANTED_BUG";
 
 /// Maximum runs per bug, because each takes real time.
 pub(super) const MAX_RUNS: u32 = 4;

@@ -6,6 +6,7 @@ mod continuation;
 mod decisions;
 mod evidence;
 mod generation;
+mod membership;
 mod merge;
 mod races;
 mod required_events;

@@ -97,7 +97,7 @@ pub(in crate::commands) fn run_trial(
         interrupt,
         original: None,
         trace: false,
-        plant: None,
+        plant: crate::commands::node::planted_bug()?.map(PlantedBug::Inside),
         coverage,
         keeper: None,
         dashboard: None,
