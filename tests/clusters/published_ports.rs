@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 use crate::harness::{Need, require};
 use crate::support::image_user::ImageUser;
 use crate::support::images::{Layer, TestImage};
-use crate::support::{Output, wait_for_exit, wait_until};
+use crate::support::{Output, Workdir, wait_for_exit, wait_until};
 
 /// Each server echoes lines on port 7000, prefixed with its hostname.
 const ECHO: &str = "#!/bin/sh\nwhile read line; do echo $(hostname) $line; done\n";
@@ -221,4 +221,32 @@ fn isolate_disconnects_a_server_from_sidecars() {
         !plan.expect_code(0).stdout.contains("clients: [watcher"),
         "{plan:?}"
     );
+}
+
+#[apply(slow!)]
+fn published_port_follows_a_listener_that_replaces_another() {
+    require(&[Need::Hosts, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    let description = "version: 1\nname: kv\nservers: {start: redis-server --protected-mode no, ready: {tcp: 6379}}\n";
+    workdir.write_file("kv.yaml", description);
+    let up = [
+        "up",
+        "kv.yaml",
+        "-d",
+        "--servers",
+        "1",
+        "--publish",
+        "--json",
+    ];
+    let address = &workdir.run(&up).expect_code(0).json()["nodes"][0]["published"][0]["address"];
+    let address: SocketAddr = serde_json::from_value(address.clone()).expect("an address");
+    // The number of sockets is the same after each change.
+    for (from, to, refuses) in [("6379", "6380", true), ("6380", "6379", false)] {
+        let change = format!("exec s1 -- redis-cli -p {from} config set port {to}");
+        (workdir.run(&Vec::from_iter(change.split(' ')))).expect_code(0);
+        wait_until("the port follows", || {
+            (is_refused(address) == refuses).then_some(())
+        });
+    }
+    workdir.run(&["down"]).expect_code(0);
 }

@@ -37,6 +37,8 @@ use crate::sync_util::lock;
 pub const PUBLISHED_CLIENT: &str = "published";
 /// The pause after a poll, as a multiple of its duration. It limits the CPU time while connections come and go.
 const POLL_PAUSE_FACTOR: u32 = 20;
+/// The interval of polls while the numbers of sockets stay the same, as they do when one closes and another opens.
+const QUIET_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Pause after `accept` failed, which usually means that no file descriptor is left.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
@@ -138,7 +140,9 @@ impl Publisher {
     /// Follows nodes that open or close a port by themselves.
     pub(super) fn poll(&mut self, cluster: &ExternalBackend) {
         let began = monotonic();
-        if began >= self.next_poll && cluster.socket_counts(&self.nodes) != self.socket_counts {
+        let has_changed = || cluster.socket_counts(&self.nodes) != self.socket_counts;
+        if began >= self.next_poll + QUIET_POLL_INTERVAL || began >= self.next_poll && has_changed()
+        {
             self.sync(cluster);
             self.next_poll = monotonic() + (monotonic() - began) * POLL_PAUSE_FACTOR;
         }
