@@ -67,6 +67,22 @@ fn replaced_supervisor_stops_and_spares_its_successor() {
     assert_no_processes(&workdir);
 }
 
+#[apply(fast!)]
+fn a_copy_of_the_directory_is_another_cluster_and_a_move_stops_the_original() {
+    let workdir = Workdir::new();
+    let shell = |line: &str| {
+        let output = wait_for_exit(workdir.shell(line).spawn().expect("a shell"));
+        output.expect_code(0).stdout.clone()
+    };
+    shell("mkdir a && cd a && paxosctl up -d --servers 1 && cp -a ../a ../b");
+    shell("cd b && paxosctl down && paxosctl up -d && paxosctl down");
+    shell("cd a && paxosctl restart s1 && mv ../a ../c");
+    wait_until("the nodes exit", || {
+        workdir.processes().is_empty().then_some(())
+    });
+    shell("cd c && paxosctl down && paxosctl up -d && paxosctl down");
+}
+
 /// A pipe on which every write blocks.
 fn full_pipe() -> (PipeReader, PipeWriter) {
     let (reader, mut writer) = std::io::pipe().expect("a pipe");

@@ -261,6 +261,12 @@ impl Clusters {
         }
     }
 
+    /// # Errors
+    /// The working directory cannot be determined.
+    pub fn absolute(&self) -> std::io::Result<Clusters> {
+        std::path::absolute(&self.dir).map(|dir| Clusters { dir })
+    }
+
     pub fn cluster_dir(&self, name: &str) -> PathBuf {
         self.dir.join(name)
     }

@@ -7,7 +7,7 @@ use paxosctl_engine::name::runs_dir_name;
 use super::cluster::{CONTROL_VERSION, Clusters, RunningCluster};
 use super::external::SupervisedCluster;
 use crate::exit::Failure;
-use crate::process::Identity;
+use crate::process::{Identity, is_in_use};
 
 /// A cluster that is running, or was when its state was written.
 #[derive(Debug, Clone, PartialEq)]
@@ -79,16 +79,22 @@ impl AnyCluster {
 }
 
 impl Clusters {
-    /// The cluster of this name; `None` if it has no state file.
+    /// The cluster of this name; `None` if it has no state file, or only a copy of that of a cluster which runs elsewhere.
     ///
     /// # Errors
     /// Its state cannot be read, or was written by another version.
     pub fn any(&self, name: &str) -> Result<Option<AnyCluster>, Failure> {
-        if let Some(cluster) = self.read(name)? {
-            return Ok(Some(AnyCluster::Chat(Box::new(cluster))));
-        }
-        let supervised = self.supervised(name)?;
-        Ok(supervised.map(|cluster| AnyCluster::Kept(Box::new(cluster))))
+        let cluster = match self.read(name)? {
+            Some(cluster) => Some(AnyCluster::Chat(Box::new(cluster))),
+            None => (self.supervised(name)?).map(|cluster| AnyCluster::Kept(Box::new(cluster))),
+        };
+        // A supervisor locks its own directory.
+        let is_copy = |cluster: &AnyCluster| {
+            cluster.is_current()
+                && is_in_use(&self.cluster_dir(name)).is_ok_and(|in_use| !in_use)
+                && cluster.supervisor().is_some()
+        };
+        Ok(cluster.filter(|cluster| !is_copy(cluster)))
     }
 
     /// Every cluster that has a state file, sorted by name, whether or not its processes are alive.

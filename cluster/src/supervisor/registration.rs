@@ -19,7 +19,8 @@ impl Registration {
     pub fn new(clusters: &Clusters, name: &str) -> io::Result<Registration> {
         Ok(Registration {
             socket: socket_inode(clusters, name)?,
-            clusters: clusters.clone(),
+            // The nodes use absolute paths, whereas a relative path would follow a working directory that is moved.
+            clusters: clusters.absolute()?,
             name: name.to_owned(),
         })
     }
