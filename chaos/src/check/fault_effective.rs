@@ -10,6 +10,7 @@
 //! whichever fault it belongs to.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use paxosctl_faults::link::{LinkFault, Rule};
 use paxosctl_text::count;
@@ -19,7 +20,7 @@ use super::fault_impact::{
     rules, why_ineffective,
 };
 use super::{CheckBase, FaultImpact, Findings, deviation};
-use crate::plan::TriggerEvent;
+use crate::plan::{Fault, Plan, TriggerEvent};
 use crate::saved::history::Injection;
 use crate::saved::result::{CheckResult, ReasonCode};
 
@@ -105,8 +106,17 @@ fn are_misses_excused(base: &CheckBase, impact: &dyn FaultImpact, firings: &[&In
     matches >= misses.max(1)
 }
 
-/// Whether a planned fault would have missed on an idle machine too: more progress would not have fired its trigger, or it met
-/// none of the work of a serving system. A short fault that selects nothing may have missed only because its nodes were waiting.
+/// Whether the plan has no traffic at any time of a fault.
+fn is_outside_traffic(plan: &Plan, fault: &Fault) -> bool {
+    let end = (fault.lasts).map_or(Duration::MAX, |lasts| fault.last_injection_time() + lasts);
+    let begins = plan.traffic.iter().map(|traffic| traffic.at).min();
+    fault.when.is_none()
+        && begins.is_some_and(|begins| end < begins || fault.at > plan.traffic_end())
+}
+
+/// Whether a planned fault would have missed on an idle machine too: it is planned outside the traffic, its command or its
+/// target was unfit, more progress would not have fired its trigger, or it met none of the work of a serving system. A short
+/// fault that selects nothing may have missed only because its nodes were waiting.
 pub(super) fn has_misdirected_fault(base: &CheckBase, impact: &dyn FaultImpact) -> bool {
     let acks = &base.gaps.acks;
     let missed_work = |firing: &Injection| {
@@ -114,6 +124,11 @@ pub(super) fn has_misdirected_fault(base: &CheckBase, impact: &dyn FaultImpact) 
         (matched_nothing(firing, impact) || impact.host_fault_problem(firing).is_some())
             && acks.iter().filter(|at_us| period.contains(at_us)).count() >= MIN_ACKS_DURING_FAULT
             && (period.end - period.start >= LONG_FAULT_US || !rules(firing).all(Rule::selects_all))
+    };
+    // A membership change fails if it is too slow.
+    let is_unfit = |firing: &Injection| {
+        (firing.is_operator_action() || firing.changed_nothing() && !firing.changes_members())
+            && why_ineffective(base, firing, impact).is_some()
     };
     let mut planned = base
         .plan
@@ -126,7 +141,8 @@ pub(super) fn has_misdirected_fault(base: &CheckBase, impact: &dyn FaultImpact) 
             .iter()
             .filter(|firing| firing.fault == fault.id);
         if firings.clone().any(Injection::was_attempted) {
-            return firings.all(missed_work);
+            return is_outside_traffic(base.plan, fault)
+                || firings.all(|firing| is_unfit(firing) || missed_work(firing));
         }
         match fault.when.as_ref().map(|trigger| &trigger.event) {
             Some(TriggerEvent::Acked(wanted)) => wanted / MAX_SLOWDOWN > acks.len() as u64,

@@ -1,16 +1,16 @@
 //! Tests of the inconclusive runs that name an overloaded machine as their likely cause, and of those that do not.
 
-use super::faults::{append_run, fault, kill};
+use super::faults::{add_action, append_run, fault, kill};
 use super::link_faults::cut;
 use super::{SyntheticRun, synthetic_run};
 use crate::fault::tests::parse_spec;
 use crate::plan::{Trigger, TriggerEvent, WatchedServer};
 use crate::report::{FailedRun, FailureGroups, Series, TerminalStyle, html_index};
-use crate::saved::history::Line;
+use crate::saved::history::{FaultStep, Line};
 use crate::saved::record::CpuWait;
 use crate::saved::result::{CheckResult, Conclusion, ReasonCode, RunResult, Verdict};
 use crate::system::Claim;
-use crate::under_test::Action;
+use crate::under_test::{Action, NodeChange};
 use crate::workload::Model;
 
 const CAUSE: &str = "the machine was overloaded, which is the likely cause";
@@ -183,5 +183,33 @@ fn only_a_trigger_that_more_progress_would_fire_is_blamed_on_the_machine() {
         let result = overloaded(&run, 90);
         assert_eq!(result.verdict, Verdict::Inconclusive);
         assert_eq!(names_overload(&result), is_named, "{event:?}");
+    }
+}
+
+#[test]
+fn a_fault_that_the_plan_dooms_is_not_blamed_on_the_machine() {
+    let mut on_dead_node = append_run(0..0);
+    on_dead_node.plan.faults = vec![fault(parse_spec("pause: s1"))];
+    let nodes = vec!["s1".to_owned()];
+    let changes = vec![NodeChange::noop("s1", "it was down")];
+    let pause = Action::Pause { nodes };
+    add_action(&mut on_dead_node, FaultStep::Break, 300, pause, changes);
+    let load_from = |millis: u64| {
+        let text =
+            format!("version: 1\ntraffic: [{{at: {millis}ms, for: 1s, load: {{clients: 1}}}}]");
+        let plan = crate::plan::parse("plan.yaml".as_ref(), &text).expect("a plan");
+        let mut run = late_traffic();
+        run.plan.traffic = plan.traffic;
+        run
+    };
+    // The kill lasts until 500 ms.
+    for (run, is_named) in [
+        (on_dead_node, false),
+        (load_from(501), false),
+        (load_from(500), true),
+    ] {
+        let result = overloaded(&run, 90);
+        assert_eq!(result.verdict, Verdict::Inconclusive);
+        assert_eq!(names_overload(&result), is_named);
     }
 }
