@@ -135,3 +135,34 @@ fn servers_that_are_all_empty_form_a_new_cluster_without_the_removed_founder() {
         &["add s4", "down", "log compare .paxosctl/clusters/chat"],
     );
 }
+
+#[apply(fast!)]
+fn a_cluster_starts_although_a_removal_was_interrupted_after_its_commit() {
+    let workdir = Workdir::new();
+    run_all(&workdir, &["up -d --servers 2"]);
+    say(&workdir, "one");
+    let dir = workdir.path().join(".paxosctl/clusters/chat");
+    let formation = fs::read(dir.join("cluster.json")).expect("a file");
+    run_all(&workdir, &["remove s2", "down"]);
+    // The supervisor's last steps are undone.
+    fs::write(dir.join("cluster.json"), formation).expect("written");
+    fs::rename(dir.join("removed/s2.1"), dir.join("s2")).expect("moved");
+    run_all(&workdir, &["up -d", "remove s2"]);
+    assert!(say(&workdir, "two").contains("ann: one"));
+    run_all(&workdir, &["down"]);
+}
+
+#[apply(fast!)]
+fn the_last_member_may_exit_when_its_log_is_corrupt() {
+    let workdir = Workdir::new();
+    for (servers, removal) in [(1, ""), (2, "{at: 300ms, remove: s2}, ")] {
+        let plan = format!(
+            "version: 1\ncluster: {{servers: {servers}}}\ntraffic: [{{at: 0s, for: 2s, load: {{clients: 2, rate: 20/s}}}}]\n\
+             faults: [{removal}{{at: 1s, flip_byte: s1, restart_after: 100ms}}]\nsettle: 1s\n"
+        );
+        workdir.write_file("plan.yaml", &plan);
+        let output = workdir.run(&["run", "--sim", "plan.yaml"]);
+        let printed = &output.expect_code(4).stdout;
+        assert!(printed.contains("the log is damaged"), "{printed}");
+    }
+}

@@ -1,30 +1,47 @@
-//! Withdraws the violations of a run whose members change and, at some time, have all lost their disks.
+//! Withdraws the violations that follow from the loss of every member's disk.
 //!
-//! The servers then rightly form a new cluster. The checks take the memberships from the final log, so they cannot tell
-//! the slots, ballots and members of the two clusters apart.
+//! The servers may then form a new cluster. The checks take the memberships from the final log, so in a run whose members
+//! change they cannot tell the slots, ballots and members of the two clusters apart. And a member whose log is corrupt
+//! exits if it has no other member to learn from.
 
 use std::collections::BTreeSet;
 
 use crate::chat::history::ChatHistory;
 use crate::check::Doubt;
 use crate::check::spec::Timing;
+use crate::saved::history::Death;
 use crate::saved::result::{CheckResult, ReasonCode};
-use crate::under_test::NodeChange;
+use crate::under_test::{ExitStatus, NodeChange};
+
+/// The exit code of a node after an error that it has reported.
+const FATAL_EXIT: ExitStatus = ExitStatus::Code(3);
 
 pub(super) fn doubts(history: &ChatHistory, checks: &[CheckResult]) -> Vec<Doubt> {
-    let changes_members = (history.actions.iter()).any(|line| line.action.changes_members());
-    if !changes_members || !has_total_loss(history) {
+    if !has_total_loss(history) {
         return Vec::new();
     }
-    let text = "every member had lost its disk, so the servers may have formed a new cluster";
-    // An exit is a bug in either cluster.
-    let checks = checks
-        .iter()
-        .filter(|check| check.spec().timing != Timing::Watchdog);
+    let changes_members = (history.actions.iter()).any(|line| line.action.changes_members());
+    let are_exits_due = (history.deaths.iter()).all(|death| follows_corruption(history, death));
+    let checks = checks.iter().filter(|check| match check.spec().timing {
+        Timing::Watchdog => are_exits_due,
+        _ => changes_members,
+    });
     let withdraw = |check: &CheckResult| {
-        Doubt::withdrawing(ReasonCode::DisksLost, &check.property, text.to_owned())
+        let text = "the faults had destroyed the disk of every member".to_owned();
+        Doubt::withdrawing(ReasonCode::DisksLost, &check.property, text)
     };
     checks.map(withdraw).collect()
+}
+
+fn follows_corruption(history: &ChatHistory, death: &Death) -> bool {
+    let earlier = history
+        .actions
+        .iter()
+        .filter(|line| line.at_us <= death.at_us);
+    let mut changes = earlier.flat_map(|line| &line.changes);
+    ExitStatus::parse(&death.status) == FATAL_EXIT
+        && changes
+            .any(|change| matches!(change, NodeChange::Flipped { node, .. } if *node == death.node))
 }
 
 fn has_total_loss(history: &ChatHistory) -> bool {

@@ -46,7 +46,8 @@ impl ChatBackend {
         let leads = |report: &&MemberReport| {
             report.status.leader.and_then(Ballot::owner) == Some(report.status.server)
         };
-        if let Some(leader) = view.answers.iter().find(leads) {
+        let leaders = view.answers.iter().filter(leads);
+        if let Some(leader) = leaders.max_by_key(|report| report.members.members.version) {
             self.joining.clone_from(&self.spec.members);
             (self.joining).retain(|&server| leader.members.members.voter(server).is_none());
         }

@@ -1,10 +1,12 @@
 //! Starts a chat cluster: ports, processes and readiness.
 
+use std::collections::BTreeSet;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use paxosctl_engine::chat::history::node_event;
 use paxosctl_engine::under_test::{BackendError, HostFaultTables};
+use paxosctl_faults::ServerId;
 use paxosctl_faults::link::LinkRules;
 use paxosctl_node::event::NodeEvent;
 use paxosctl_node::paxos::Quorum;
@@ -233,10 +235,22 @@ impl ChatBackend {
         }
     }
 
-    /// Whether so many servers may not vote that the rest cannot form a quorum.
-    fn has_no_majority(&self) -> bool {
-        let servers = self.spec.members.len() as u16;
-        !Quorum::new(servers).is_possible_without(self.not_voting().count())
+    /// Whether so many members may not vote that the rest cannot form a quorum.
+    fn has_no_majority(&mut self) -> bool {
+        let not_voting = self.not_voting().filter_map(|(name, _)| name.parse().ok());
+        let not_voting = BTreeSet::from_iter(not_voting);
+        let lacks_quorum = |members: &BTreeSet<ServerId>| {
+            let quorum = Quorum::new(members.len() as u16);
+            !quorum.is_possible_without(members.intersection(&not_voting).count())
+        };
+        if !lacks_quorum(&self.spec.members) {
+            return false;
+        }
+        // A server whose removal was interrupted is still started, but only the logs know that it has left.
+        let view = self.doors().query(None);
+        let changed = view.members().filter(|members| members.version > 0);
+        view.answers.len() == self.spec.members.len()
+            && changed.is_none_or(|members| lacks_quorum(&members.servers().collect()))
     }
 
     /// The servers that may not vote, and why.
