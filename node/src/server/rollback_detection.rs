@@ -10,7 +10,7 @@
 //!
 //! An older copy does not name the members that were added since, so the peers are the members in the log and those in
 //! the operator's [`ServerList`]. A server that only the list names is not waited for if its addition is unfinished, and
-//! does not count toward the majority below if it says that it is no witness.
+//! does not count toward the majority below if it responds but is no witness.
 //!
 //! **Guarantee.** An older copy does not vote if, since it was made, any responding peer learned of a later write, from
 //! the server itself or from another peer. Peers learn of the first write after a pause as soon as it is durable, and
@@ -223,15 +223,18 @@ impl RollbackDetector {
         let (mut members, mut witnesses, mut has_silent) = (1, 1, false);
         for (&peer, standing) in &self.peers {
             let response = self.responses.get(&peer);
-            if *standing == Standing::Joining
-                || *standing == Standing::Listed && response == Some(&None)
-            {
-                continue;
-            }
-            members += 1;
-            has_silent |= response.is_none();
             let disk = response.copied().flatten();
-            witnesses += usize::from(disk.is_some() && disk == incarnation_of(peer));
+            let is_witness = disk.is_some() && disk == incarnation_of(peer);
+            let counts = match standing {
+                Standing::Logged => true,
+                Standing::Listed => is_witness || response.is_none(),
+                Standing::Joining => false,
+            };
+            if counts {
+                members += 1;
+                witnesses += usize::from(is_witness);
+                has_silent |= response.is_none();
+            }
         }
         // A new member has to be confirmed by all members anyway.
         let may_miss_some = self.was_formed && now >= self.wait_until;

@@ -168,18 +168,20 @@ fn remove_s3(node: &mut TestServer) {
 }
 
 #[test]
-fn a_listed_server_counts_unless_it_is_joining_or_says_that_it_is_no_member() {
+fn a_listed_server_counts_unless_it_is_joining_or_responds_without_being_a_witness() {
     let (s4, s5) = (ServerId(4), ServerId(5));
     let no_witness = PeerMessage::Recalled {
         life: 0,
         writes: 0,
         is_witness: false,
     };
-    for (joining, responding, votes) in [
-        (vec![], vec![], false),
-        (vec![s5], vec![], false),
-        (vec![s4, s5], vec![], true),
-        (vec![s5], vec![s4], true),
+    for (joining, response_of_s4, votes) in [
+        (vec![], None, false),
+        (vec![s5], None, false),
+        (vec![s4, s5], None, true),
+        (vec![s5], Some(no_witness), true),
+        // Its incarnation is not known.
+        (vec![s5], Some(recalled(0)), true),
     ] {
         let list = ServerList {
             joining: joining.into_iter().collect(),
@@ -187,8 +189,8 @@ fn a_listed_server_counts_unless_it_is_joining_or_says_that_it_is_no_member() {
         };
         let mut node = TestServer::start_listed(&disk_with_a_vote(), 3, list);
         node.receive(S2, recalled(1));
-        for peer in responding {
-            node.receive(peer, no_witness.clone());
+        if let Some(response) = response_of_s4 {
+            node.receive(s4, response);
         }
         node.server.tick(Duration::from_secs(1));
         assert_eq!(node.server.replica.voting(), votes);
