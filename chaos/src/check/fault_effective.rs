@@ -20,7 +20,7 @@ use super::fault_impact::{
     rules, why_ineffective,
 };
 use super::{CheckBase, FaultImpact, Findings, deviation};
-use crate::plan::{Fault, Plan, TriggerEvent};
+use crate::plan::{Fault, Plan, Traffic, TrafficAction, TriggerEvent};
 use crate::saved::history::Injection;
 use crate::saved::result::{CheckResult, ReasonCode};
 
@@ -106,12 +106,18 @@ fn are_misses_excused(base: &CheckBase, impact: &dyn FaultImpact, firings: &[&In
     matches >= misses.max(1)
 }
 
-/// Whether the plan has no traffic at any time of a fault.
+/// Whether the plan has no traffic at any time of a fault. A script lasts from its first line to its last.
 fn is_outside_traffic(plan: &Plan, fault: &Fault) -> bool {
     let end = (fault.lasts).map_or(Duration::MAX, |lasts| fault.last_injection_time() + lasts);
-    let begins = plan.traffic.iter().map(|traffic| traffic.at).min();
+    let is_load = |traffic: &&Traffic| matches!(traffic.what, TrafficAction::Load { .. });
+    let (loads, script): (Vec<_>, Vec<_>) = plan.traffic.iter().partition(is_load);
+    let spans = |items: &[&Traffic]| {
+        items.iter().any(|item| item.at < end) && items.iter().any(|item| item.ends() >= fault.at)
+    };
     fault.when.is_none()
-        && begins.is_some_and(|begins| end < begins || fault.at > plan.traffic_end())
+        && !plan.traffic.is_empty()
+        && !spans(&script)
+        && !loads.chunks(1).any(spans)
 }
 
 /// Whether a planned fault would have missed on an idle machine too: it is planned outside the traffic, its command or its

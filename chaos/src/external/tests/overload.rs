@@ -205,8 +205,8 @@ fn a_fault_that_the_plan_dooms_is_not_blamed_on_the_machine() {
     // The kill lasts until 500 ms.
     for (run, is_named) in [
         (on_dead_node, false),
-        (load_from(501), false),
-        (load_from(500), true),
+        (load_from(500), false),
+        (load_from(499), true),
     ] {
         let result = overloaded(&run, 90);
         assert_eq!(result.verdict, Verdict::Inconclusive);
