@@ -147,6 +147,8 @@ fn a_cluster_starts_although_a_removal_was_interrupted_after_its_commit() {
     // The supervisor's last steps are undone.
     fs::write(dir.join("cluster.json"), formation).expect("written");
     fs::rename(dir.join("removed/s2.1"), dir.join("s2")).expect("moved");
+    run_all(&workdir, &["up -d", "down"]);
+    fs::remove_dir_all(dir.join("s2/log")).expect("a log");
     run_all(&workdir, &["up -d", "remove s2"]);
     assert!(say(&workdir, "two").contains("ann: one"));
     run_all(&workdir, &["down"]);
@@ -165,4 +167,19 @@ fn the_last_member_may_exit_when_its_log_is_corrupt() {
         let printed = &output.expect_code(4).stdout;
         assert!(printed.contains("the log is damaged"), "{printed}");
     }
+}
+
+#[apply(fast!)]
+fn a_violation_stands_although_the_last_disk_is_corrupted_later() {
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "plan.yaml",
+        "version: 1\ncluster: {servers: 2}\ntraffic: [{at: 0s, for: 3s, load: {clients: 2, rate: 40/s}}]\nsettle: 1s\n\
+         faults: [{at: 500ms, power_off: servers, restart_after: 100ms}, {at: 1500ms, remove: s2},\n\
+         {at: 2500ms, flip_byte: s1, restart_after: 100ms}]\n",
+    );
+    let run = "run --sim plan.yaml --no-shrink --plant lying-disk";
+    let output = workdir.run(&Vec::from_iter(run.split(' ')));
+    let printed = &output.expect_code(1).stdout;
+    assert!(printed.contains("acceptances-kept"), "{printed}");
 }

@@ -1,12 +1,12 @@
 //! Withdraws the violations that follow from the loss of every member's disk.
 //!
-//! The servers may then form a new cluster. The checks take the memberships from the final log, so in a run whose members
-//! change they cannot tell the slots, ballots and members of the two clusters apart. And a member whose log is corrupt
-//! exits if it has no other member to learn from.
+//! If the servers then form a new cluster in a run whose members change, the checks cannot tell the slots, ballots and
+//! members of the two clusters apart, because they take the memberships from the final log. Otherwise earlier violations
+//! stand. A member whose log is corrupt exits if it has no other member to learn from.
 
 use std::collections::BTreeSet;
 
-use crate::chat::history::ChatHistory;
+use crate::chat::history::{ChatHistory, ServerEventKind};
 use crate::check::Doubt;
 use crate::check::spec::Timing;
 use crate::saved::history::Death;
@@ -17,14 +17,17 @@ use crate::under_test::{ExitStatus, NodeChange};
 const FATAL_EXIT: ExitStatus = ExitStatus::Code(3);
 
 pub(super) fn doubts(history: &ChatHistory, checks: &[CheckResult]) -> Vec<Doubt> {
-    if !has_total_loss(history) {
+    let Some(lost_us) = total_loss_us(history) else {
         return Vec::new();
-    }
+    };
+    let mut events = history.servers.iter().flat_map(|server| &server.events);
+    let has_new_cluster =
+        events.any(|event| event.what == ServerEventKind::Formed && event.at_us >= lost_us);
     let changes_members = (history.actions.iter()).any(|line| line.action.changes_members());
     let are_exits_due = (history.deaths.iter()).all(|death| follows_corruption(history, death));
     let checks = checks.iter().filter(|check| match check.spec().timing {
         Timing::Watchdog => are_exits_due,
-        _ => changes_members,
+        _ => changes_members && (has_new_cluster || check.observed_us() >= lost_us),
     });
     let withdraw = |check: &CheckResult| {
         let text = "the faults had destroyed the disk of every member".to_owned();
@@ -44,18 +47,23 @@ fn follows_corruption(history: &ChatHistory, death: &Death) -> bool {
             .any(|change| matches!(change, NodeChange::Flipped { node, .. } if *node == death.node))
 }
 
-fn has_total_loss(history: &ChatHistory) -> bool {
+/// The start of the action after which no member had its disk.
+fn total_loss_us(history: &ChatHistory) -> Option<u64> {
     let mut intact = BTreeSet::from_iter(&history.header.servers[..history.formed_with()]);
-    let mut changes = history.actions.iter().flat_map(|line| &line.changes);
-    changes.any(|change| {
-        match change {
-            NodeChange::Joined { node, .. } => intact.insert(node),
-            NodeChange::Left { node, .. }
-            | NodeChange::Wiped { node, .. }
-            | NodeChange::Flipped { node, .. }
-            | NodeChange::RolledBack { node } => intact.remove(node),
-            _ => false,
-        };
-        intact.is_empty()
-    })
+    for line in &history.actions {
+        for change in &line.changes {
+            match change {
+                NodeChange::Joined { node, .. } => intact.insert(node),
+                NodeChange::Left { node, .. }
+                | NodeChange::Wiped { node, .. }
+                | NodeChange::Flipped { node, .. }
+                | NodeChange::RolledBack { node } => intact.remove(node),
+                _ => false,
+            };
+        }
+        if intact.is_empty() {
+            return Some(line.at_us);
+        }
+    }
+    None
 }
