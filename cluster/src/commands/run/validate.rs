@@ -8,6 +8,7 @@ use std::thread;
 
 use nix::sys::resource::{Resource, getrlimit};
 use paxosctl_engine::chat::sim;
+use paxosctl_engine::chat::sim::PlantedBug;
 use paxosctl_engine::plan::{self, Plan, PlanErrors};
 use paxosctl_engine::saved::result::mode_name;
 use paxosctl_engine::under_test::ExecutionMode;
@@ -22,6 +23,7 @@ use crate::backend::external::{check_pinned, pin_images};
 use crate::cli::RunArgs;
 use crate::commands::check_run::saved_plan;
 use crate::commands::explore::capacity::available_memory;
+use crate::commands::node::planted_bug;
 use crate::commands::reporting::Reports;
 use crate::exit::{Failure, PlanProblems};
 use crate::output::note;
@@ -67,6 +69,7 @@ impl RunRequest {
         clusters: Clusters,
     ) -> Result<RunRequest, Failure> {
         let plant = args.plant.as_deref().map(str::parse).transpose()?;
+        let plant = plant.or(planted_bug()?.map(PlantedBug::Inside));
         let runs = run_matrix(&args, regression)?;
         refuse_conflicts(&args, &runs)?;
         let (series, several) = (args.series, runs.is_series());
