@@ -9,6 +9,7 @@ mod imported_histories;
 mod kafka_workload;
 mod lock_models;
 mod maelstrom;
+mod pinned_verdicts;
 mod planted_store;
 mod server_health;
 mod sessions;
