@@ -183,3 +183,18 @@ fn a_violation_stands_although_the_last_disk_is_corrupted_later() {
     let printed = &output.expect_code(1).stdout;
     assert!(printed.contains("acceptances-kept"), "{printed}");
 }
+
+/// The older copy reaches the added servers first, because its connections to the others wait for their timeouts.
+#[apply(fast!)]
+fn servers_that_are_added_after_a_rollback_detect_it() {
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "plan.yaml",
+        "version: 1\ncluster: {servers: 3}\ntraffic: [{at: 0s, for: 3500ms, load: {clients: 3, rate: 30/s}}]\n\
+         faults: [{at: 500ms, roll_back: s2, restart_after: 100ms}, {at: 500ms, for: 400ms, partition: \"s2 | rest\"},\n\
+         {at: 1s, add: s4}, {at: 1400ms, add: s5}, {at: 1800ms, add: s6}]\n",
+    );
+    workdir
+        .run(&["run", "--sim", "plan.yaml", "--runs", "5"])
+        .expect_code(0);
+}

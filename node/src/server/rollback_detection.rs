@@ -5,7 +5,7 @@
 //! remembers the counts of the others, on disk too. A starting server queries its peers before it votes. One peer that
 //! remembers more than the log holds is enough: the log is an older copy, a record marks it as such permanently, and
 //! its server learns and serves, but does not vote. A write that was never synced was never announced, so losing it
-//! costs no vote. A server counts nothing until it votes, so that an older copy cannot catch up with the count that its
+//! costs no vote. A server counts and announces nothing until it votes, so that an older copy cannot catch up with the count that its
 //! peers remember.
 //!
 //! An older copy does not name the members that were added since, so the peers are the members in the log and those in
@@ -209,12 +209,12 @@ impl RollbackDetector {
         known.map_or(0, |known| known.writes)
     }
 
-    /// The query for `peer`, if it has not responded yet. While this server `waits` to vote, a peer that was no witness
-    /// is asked again, because it may have joined since.
+    /// The query for `peer`, if it has not responded yet. While this server `waits` to vote, every peer is asked again: a
+    /// new member hears of the counts only after it has joined.
     fn query(&self, peer: ServerId, waits: bool) -> Option<PeerMessage> {
         let run_id = self.own.life;
-        let is_open = (self.responses.get(&peer)).is_none_or(|disk| waits && disk.is_none());
-        is_open.then_some(PeerMessage::Returned { life: run_id })
+        (waits || !self.responses.contains_key(&peer))
+            .then_some(PeerMessage::Returned { life: run_id })
     }
 
     /// Whether enough peers have detected no rollback. `incarnation_of` gives a peer's known incarnation; no other incarnation
@@ -270,7 +270,7 @@ impl Server {
         messages
     }
 
-    /// Repeats the query to peers that have not responded: an absent peer may remember more.
+    /// Repeats the queries: an absent peer may remember more.
     pub(super) fn query_peer_votes(&mut self, now: Duration) {
         let peers = self.rollback.peers.keys();
         let queries = peers.filter_map(|&peer| Some((peer, self.votes_query(peer)?)));
@@ -293,15 +293,16 @@ impl Server {
     }
 
     fn known_votes(&self) -> Vec<IncarnationVotes> {
-        let own = IncarnationVotes {
+        // The count of an older copy would keep a new member from accepting the true count.
+        let own = self.replica.voting().then_some(IncarnationVotes {
             incarnation: self.incarnation,
             votes: self.rollback.own,
-        };
+        });
         let peer_votes = self.rollback.peer_votes.values().filter_map(|&votes| {
             let incarnation = self.membership.peer_incarnation(votes.server)?;
             Some(IncarnationVotes { incarnation, votes })
         });
-        std::iter::once(own).chain(peer_votes).collect()
+        own.into_iter().chain(peer_votes).collect()
     }
 
     /// Counts the write of these records if they hold votes or values, and announces the count to the peers.

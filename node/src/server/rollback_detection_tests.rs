@@ -197,6 +197,17 @@ fn a_listed_server_counts_unless_it_is_joining_or_responds_without_being_a_witne
     }
 }
 
+#[test]
+fn a_server_that_may_be_an_older_copy_announces_no_count_of_its_own() {
+    let mut node = TestServer::start(&disk_with_a_vote(), 3);
+    node.server.connected(Duration::ZERO, S2);
+    let sent = node.output().to_peers;
+    assert!(
+        sent.contains(&(S2, PeerMessage::Voted(Vec::new()))),
+        "{sent:?}"
+    );
+}
+
 /// An announced count that is not on disk would make the next start look like a rollback.
 #[test]
 fn a_single_server_records_its_count_before_its_first_peer_hears_it() {
@@ -231,7 +242,7 @@ fn responses_count_only_for_current_members() {
     let disk = disk_with_a_vote();
     let mut node = TestServer::start(&disk, 3);
     node.receive(S3, recalled(1));
-    assert_eq!(queried_peers(&mut node), [S2]);
+    assert_eq!(queried_peers(&mut node), [S2, S3]);
     // s3 was removed: with two members, both must have responded.
     remove_s3(&mut node);
     assert_eq!(queried_peers(&mut node), [S2]);

@@ -95,6 +95,8 @@ impl Host {
 
     /// The values that the server holds as chosen.
     pub fn log(&mut self, now: Duration) -> Vec<Value> {
+        // A value enters the log with the output.
+        self.flush(now);
         match self.ask(now, ClientMessage::Slots { from: Slot(1) }) {
             Some(ServerMessage::Slots { values, chosen, .. }) => {
                 assert_eq!(values.len() as u64, chosen.0);

@@ -350,8 +350,9 @@ impl World {
             })
     }
 
-    /// Runs the timers, the clients and the operator, and delivers all messages within each side. If `stops_early`, the
-    /// messages are lost once a server has formed or changed its membership. Returns whether that happened.
+    /// Runs the timers, the clients and the operator, and delivers all messages within each side. If `stops_early`, it
+    /// stops once a server has formed or changed its membership, and that server's messages are lost.
+    /// Returns whether that happened.
     fn tick(&mut self, side: u16, client: u64, stops_early: bool) -> bool {
         self.now += TICK;
         for (&server, host) in &mut self.hosts {
