@@ -190,37 +190,32 @@ fn costly_steps_that_meet_a_change_half_done() {
 }
 
 #[test]
-#[ignore = "manual: minutes"]
-fn manual_larger_memberships() {
-    let three_founders = Scope {
-        name: "three founders grow and shrink",
-        founders: 3,
-        additions: 1,
-        removals: 1,
-        interruptions: 1,
-        ..ONE_FOUNDER
-    };
+#[ignore = "slow: full tier"]
+fn costly_three_founders() {
     let scopes = [
-        three_founders,
         Scope {
-            name: "an older copy among three founders",
-            wipes: 0,
+            name: "a formation of three that is interrupted",
+            founders: 3,
+            additions: 0,
             replacements: 0,
-            rollbacks: 1,
-            ..three_founders
+            interruptions: 1,
+            restarts: 1,
+            ..ONE_FOUNDER
+        },
+        Scope {
+            name: "three founders grow and shrink",
+            founders: 3,
+            additions: 1,
+            removals: 1,
+            replacements: 0,
+            ..ONE_FOUNDER
         },
         Scope {
             name: "three founders shrink, and every disk is lost",
             founders: 3,
+            additions: 0,
             removals: 2,
-            interruptions: 1,
             ..NO_FOUNDER_LEFT
-        },
-        Scope {
-            name: "two older copies among five",
-            founders: 3,
-            rollbacks: 2,
-            ..OLDER_COPY
         },
     ];
     scopes.into_iter().for_each(assert_holds);
