@@ -25,6 +25,12 @@ fn write(clusters: &Clusters, cluster: &RunningCluster) {
     clusters.write(cluster).expect("written");
 }
 
+/// Makes this process the supervisor of a cluster, for as long as the result lives.
+fn supervise(clusters: &Clusters, name: &str) -> impl Sized + use<> {
+    write(clusters, &cluster(name, me()));
+    crate::process::lock_dir(&clusters.cluster_dir(name)).expect("locked")
+}
+
 #[test]
 fn state_is_read_as_it_was_written() {
     let home = tempfile::tempdir().expect("temp dir");
@@ -84,10 +90,10 @@ fn one_cluster_needs_no_name_and_several_do() {
     let home = tempfile::tempdir().expect("temp dir");
     let clusters = Clusters::new(home.path());
     assert_eq!(clusters.pick(None, "`ps NAME`").expect("none"), None);
-    write(&clusters, &cluster("one", me()));
+    let _one = supervise(&clusters, "one");
     let picked = clusters.pick(None, "`ps NAME`").expect("one");
     assert_eq!(picked.expect("it is up").name(), "one");
-    write(&clusters, &cluster("two", me()));
+    let _two = supervise(&clusters, "two");
     let error = clusters.pick(None, "`ps NAME`").expect_err("ambiguous");
     assert_eq!(
         error.to_string(),
@@ -106,8 +112,8 @@ fn misspelled_name_is_distinguished_from_stopped_cluster() {
         let origin = format!("started from {} (", home.path().display());
         assert!(text.contains(&origin), "{text}");
     }
-    write(&clusters, &cluster("one", me()));
-    write(&clusters, &cluster("two", me()));
+    let _one = supervise(&clusters, "one");
+    let _two = supervise(&clusters, "two");
     clusters.remove("two").expect("removed");
     assert_eq!(
         clusters.nothing_up(Some("two")).expect("it is down"),
