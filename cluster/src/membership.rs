@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use paxosctl_faults::ServerId;
 use paxosctl_node::io::ServerAddresses;
-use paxosctl_node::members::{MemberReport, MembershipGoal, MembershipView};
+use paxosctl_node::member_view::{MemberReport, MembershipGoal, MembershipView};
 use paxosctl_node::wire::{ClusterKey, ServerStatus};
 
 use crate::process::NodeHosts;

@@ -15,6 +15,7 @@ pub mod event;
 pub mod host_faults;
 pub mod ids;
 pub mod io;
+pub mod member_view;
 pub mod members;
 pub mod net_faults;
 pub mod paxos;

@@ -5,7 +5,6 @@
 //! is safe.
 
 mod list;
-mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -15,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use crate::ids::ServerId;
 
 pub use list::ServerList;
-pub use view::{MemberReport, MembershipGoal, MembershipView};
 
 /// One version of the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

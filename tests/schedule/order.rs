@@ -288,7 +288,8 @@ fn membership_changes_may_queue_up_in_their_planned_order() {
     workdir.write_file(
         "plan.yaml",
         "version: 1\ncluster: {servers: 3}\ntraffic: [{at: 0s, for: 4s, load: {clients: 1, rate: 10/s}}]\n\
-        faults: [{at: 1s, replace: s1}, {at: 1001ms, replace: s2}, {at: 1010ms, replace: s3}]\n",
+        faults: [{at: 1s, replace: s1}, {at: 1001ms, replace: s2}, {at: 1010ms, replace: s3},\n\
+        {at: 1011ms, replace: s1}, {at: 1012ms, replace: s2}]\n",
     );
     let result = workdir.simulate("plan.yaml --seed=1").json();
     assert_eq!(result["verdict"], "pass", "{result}");

@@ -26,7 +26,7 @@ mod simulation;
 pub mod spec;
 #[cfg(test)]
 mod starting_tests;
-pub(crate) mod starvation;
+mod starvation;
 mod target;
 mod time_limits;
 pub(crate) mod traffic;

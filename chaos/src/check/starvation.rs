@@ -8,8 +8,6 @@
 
 use std::time::Duration;
 
-use paxosctl_text::time;
-
 use super::fault_effective::has_misdirected_fault;
 use super::time_limits::time_limit;
 use super::{CheckBase, Doubt, FaultImpact};
@@ -17,7 +15,9 @@ use crate::check::spec::{CheckSpec, Timing};
 use crate::saved::history::{Phase, micros};
 use crate::saved::record::CpuWait;
 use crate::saved::result::ReasonCode::Starved;
-use crate::saved::result::{CheckResult, InconclusiveCause, MachineDelays, Outcome, RunResult};
+use crate::saved::result::{
+    CheckResult, InconclusiveCause, MachineDelays, Outcome, RunResult, describe_wait,
+};
 
 /// The share of a period that must be lost to excuse a missed limit. Reports show the delay from this share on.
 pub(super) const STARVED_SHARE: f64 = 0.1;
@@ -62,14 +62,6 @@ pub(super) fn delays(base: &CheckBase, checks: &[CheckResult]) -> Option<Machine
 pub(super) fn describe(lost: &CpuWait) -> String {
     let wait = describe_wait(lost.waited_us, lost.to_us - lost.from_us);
     format!("the machine was overloaded: {wait}")
-}
-
-pub(crate) fn describe_wait(waited_us: u64, period_us: u64) -> String {
-    format!(
-        "the run waited for a processor for {} of {}; repeat it with fewer jobs, or on an idle machine",
-        time(waited_us),
-        time(period_us)
-    )
 }
 
 /// Gives a severely starved run the machine as a provisional reason, which `decide_verdict` keeps only if the run's checks agree.

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use paxosctl_faults::ServerId;
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::Slot;
-use paxosctl_node::members::{
-    MemberReport, Members, MembershipGoal, MembershipView, ServerList, keeps_quorum_without,
-};
+use paxosctl_node::member_view::{MemberReport, MembershipGoal, MembershipView};
+use paxosctl_node::members::{Members, ServerList, keeps_quorum_without};
 
 use super::disk::Power;
 use super::network::Route;

@@ -44,8 +44,8 @@ pub use model::{
     Verdict, Violation, WindowRow, Withdrawn, mode_name,
 };
 pub use panic::{PanicRow, PanicTally};
-pub(crate) use reason::EXAMPLE;
 pub use reason::Reason;
+pub(crate) use reason::{EXAMPLE, describe_wait};
 pub use shortfall::Shortfall;
 pub use signature::FailureSignature;
 pub use simulation::{Replay, Simulation, SimulationGap, Throttling};

@@ -2,13 +2,23 @@
 
 use std::fmt;
 
+use paxosctl_text::time;
+
 use super::{
     CheckResult, Damage, FailureSignature, InconclusiveCause, Outcome, RunResult, Verdict,
 };
-use crate::check::starvation::describe_wait;
 
 /// Separates the damage from the first violation in the text of a [`Reason::Violated`].
 pub(crate) const EXAMPLE: &str = "; example: ";
+
+/// The time that a run waited for a processor, and the remedy.
+pub(crate) fn describe_wait(waited_us: u64, period_us: u64) -> String {
+    format!(
+        "the run waited for a processor for {} of {}; repeat it with fewer jobs, or on an idle machine",
+        time(waited_us),
+        time(period_us)
+    )
+}
 
 /// A reason for a verdict. Reports and `result.json` show its [`Display`](fmt::Display) form.
 #[derive(Debug, Clone, PartialEq, Eq)]

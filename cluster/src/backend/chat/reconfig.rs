@@ -18,7 +18,7 @@ use paxosctl_engine::under_test::{
     BackendError, ExitStatus, ExpectedExit, NodeChange, Observation, STOP_TIMEOUT,
 };
 use paxosctl_faults::ServerId;
-use paxosctl_node::members::{MembershipGoal, MembershipView};
+use paxosctl_node::member_view::{MembershipGoal, MembershipView};
 
 use super::ChatBackend;
 use super::actions::{Job, KILL_TIMEOUT, timeout_message};

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use paxosctl_node::ids::Slot;
-use paxosctl_node::members::{MembershipGoal, MembershipView};
+use paxosctl_node::member_view::{MembershipGoal, MembershipView};
 
 use super::ChatBackend;
 use crate::clock::monotonic;

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::{ClientId, ConnId, ServerId, Slot};
-use paxosctl_node::members::{MemberReport, MembershipGoal, ServerList};
+use paxosctl_node::member_view::{MemberReport, MembershipGoal};
+use paxosctl_node::members::ServerList;
 use paxosctl_node::server::{Server, ServerInit};
 use paxosctl_node::value::{Command, Value};
 use paxosctl_node::wal::{Identity, Log, LogLimits, LogWriter, MemoryDisk};

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::{ClientId, ServerId};
-use paxosctl_node::members::{MembershipGoal, MembershipView, ServerList};
+use paxosctl_node::member_view::{MembershipGoal, MembershipView};
+use paxosctl_node::members::ServerList;
 use paxosctl_node::value::Value;
 use paxosctl_node::wal::{Identity, MemoryDisk};
 use paxosctl_node::wire::ClientMessage;

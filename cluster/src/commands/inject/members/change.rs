@@ -13,7 +13,7 @@ use paxosctl_engine::under_test::{Action, NodeChange};
 use paxosctl_faults::ServerId;
 use paxosctl_node::ids::format_servers;
 use paxosctl_node::io::RealDisk;
-use paxosctl_node::members::MembershipGoal;
+use paxosctl_node::member_view::MembershipGoal;
 use paxosctl_node::wal::Log;
 
 use super::super::apply::{resolve_target, submit};

@@ -4,7 +4,8 @@ mod change;
 mod show;
 
 use paxosctl_engine::fault::MembersChange;
-use paxosctl_node::members::{Members, MembershipView};
+use paxosctl_node::member_view::MembershipView;
+use paxosctl_node::members::Members;
 
 use super::outcome::Outcome;
 use crate::cli::MembersCommand;

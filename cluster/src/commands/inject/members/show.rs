@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use paxosctl_faults::ServerId;
-use paxosctl_node::members::MembershipView;
+use paxosctl_node::member_view::MembershipView;
 use serde::Serialize;
 
 use super::query_membership;

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{Members, MembershipChange, Voter, keeps_quorum_without};
 use crate::ids::{ServerId, Slot, format_servers};
+use crate::members::{Members, MembershipChange, Voter, keeps_quorum_without};
 use crate::paxos::Quorum;
 use crate::wire::{ClientMessage, MembersStatus, ServerMessage, ServerStatus};
 
