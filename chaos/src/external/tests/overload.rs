@@ -195,8 +195,9 @@ fn a_fault_that_the_plan_dooms_is_not_blamed_on_the_machine() {
     let pause = Action::Pause { nodes };
     add_action(&mut on_dead_node, FaultStep::Break, 300, pause, changes);
     let load_from = |millis: u64| {
-        let text =
-            format!("version: 1\ntraffic: [{{at: {millis}ms, for: 1s, load: {{clients: 1}}}}]");
+        let text = format!(
+            "version: 1\ncluster: {{servers: 3}}\ntraffic: [{{at: {millis}ms, for: 1s, load: {{clients: 1}}}}]"
+        );
         let plan = crate::plan::parse("plan.yaml".as_ref(), &text).expect("a plan");
         let mut run = late_traffic();
         run.plan.traffic = plan.traffic;
