@@ -147,9 +147,10 @@ impl MembershipView {
             .collect();
         let all = members.servers().collect();
         let has_quorum = keeps_quorum_without(&all, server, leaves, votes);
-        let votes = match live.is_empty() {
-            true => "none".to_owned(),
-            false => format!("only {}", format_servers(&live)),
+        let votes = if live.is_empty() {
+            "none".to_owned()
+        } else {
+            format!("only {}", format_servers(&live))
         };
         // A replaced server still counts toward the quorum size, although it cannot vote until it has caught up.
         let counted = if leaves { &others } else { &all };

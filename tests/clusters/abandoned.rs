@@ -1,4 +1,4 @@
-//! No cluster is left behind: neither when its state is deleted, nor when nobody reads the output of its commands.
+//! No cluster is left behind: neither when its state is deleted, nor when its commands write to a full pipe.
 
 use std::fs;
 use std::io::{PipeReader, PipeWriter, Read, Write};

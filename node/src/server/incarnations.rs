@@ -190,7 +190,7 @@ impl Membership {
 
     /// Stops waiting for peers to form a new cluster.
     pub fn cancel_formation(&mut self) {
-        if self.state == VotingState::Forming {
+        if self.is_forming() {
             self.state = VotingState::Barred;
         }
     }
@@ -281,7 +281,7 @@ impl Membership {
         // this way. A peer that knows no disk under this id reports 0.
         let believed = self.trusts_votes(peer, incarnation)
             && ![0, self.incarnation].contains(&remembered)
-            && self.state == VotingState::Forming;
+            && self.is_forming();
         if believed {
             self.state = VotingState::Barred;
             outcome.barred = Some(format!(

@@ -61,12 +61,13 @@ impl Server {
         let changed = self.replica.voter_config().members().map(Arc::as_ref);
         let logged =
             changed.map_or_else(|| founders.servers.clone(), |log| log.servers().collect());
-        let mut list = self.list.clone();
-        if planted::is(Bug::AddedServersIgnored) {
-            list = founders;
-        }
-        self.membership.set_peers(&list, changed);
-        self.rollback.set_peers(&list, logged.into_iter());
+        let list = if planted::is(Bug::AddedServersIgnored) {
+            &founders
+        } else {
+            &self.list
+        };
+        self.membership.set_peers(list, changed);
+        self.rollback.set_peers(list, logged.into_iter());
     }
 
     /// The request for this server to join with its current incarnation.

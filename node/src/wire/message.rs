@@ -339,6 +339,13 @@ pub struct ServerStatus {
     pub link_counts: Vec<LinkCount>,
 }
 
+impl ServerStatus {
+    /// Whether the server considers itself the leader.
+    pub fn is_leader(&self) -> bool {
+        self.leader.and_then(Ballot::owner) == Some(self.server)
+    }
+}
+
 /// A client session, for `/who` and `ps`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientInfo {

@@ -6,9 +6,7 @@ use std::path::Path;
 
 use paxosctl_engine::under_test::{BackendError, ExpectedExit};
 use paxosctl_faults::ServerId;
-use paxosctl_node::ids::Ballot;
 use paxosctl_node::io;
-use paxosctl_node::member_view::MemberReport;
 use paxosctl_node::members::ServerList;
 use paxosctl_node::wal::DiskError;
 use rand_chacha::ChaCha8Rng;
@@ -44,10 +42,7 @@ impl ChatBackend {
             return;
         }
         let view = self.doors().query(None);
-        let leads = |report: &&MemberReport| {
-            report.status.leader.and_then(Ballot::owner) == Some(report.status.server)
-        };
-        let leaders = view.answers.iter().filter(leads);
+        let leaders = (view.answers.iter()).filter(|report| report.status.is_leader());
         if let Some(leader) = leaders.max_by_key(|report| report.members.members.version) {
             self.joining.clone_from(&self.spec.members);
             (self.joining).retain(|&server| leader.members.members.voter(server).is_none());

@@ -97,10 +97,12 @@ fn tested_nothing(result: &RunResult) -> bool {
     result.verdict == Verdict::Inconclusive
         && doubts.clone().next().is_some()
         && doubts.all(|check| check.property == "faults-bit" || check.is_vacuous())
-        && result
-            .reasons
-            .iter()
-            .all(|it| matches!(it, Reason::Inconclusive { .. } | Reason::Overloaded { .. }))
+        && result.reasons.iter().all(|reason| {
+            matches!(
+                reason,
+                Reason::Inconclusive { .. } | Reason::Overloaded { .. }
+            )
+        })
 }
 
 #[cfg(test)]

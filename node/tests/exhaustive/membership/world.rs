@@ -459,7 +459,7 @@ impl World {
                     status.voting,
                     standing.replace(|ch: char| ch.is_ascii_hexdigit(), ""),
                 ),
-                status.leader.and_then(|ballot| ballot.owner()) == Some(server),
+                status.is_leader(),
                 (own.members.version, own.changing, own.wishes.len()),
                 status.chosen.0 == self.chosen.len() as u64,
                 host.heard.clone(),

@@ -153,7 +153,7 @@ impl ChatSource {
             if is_silent { "no response" } else { state },
         );
         let status = status?;
-        node_view.leads = status.leader.and_then(|ballot| ballot.owner()) == Some(status.server);
+        node_view.leads = status.is_leader();
         node_view.is_barred = !status.voting;
         node_view.promised = status.promised.owner().map(|_| status.promised.to_string());
         node_view.chosen = Some(status.chosen.0);
