@@ -70,7 +70,8 @@ pub fn claims_with_progress(
 ) -> io::Result<Vec<ClaimRun>> {
     let mut runs = Vec::new();
     let plain = Model::for_external_systems().map(|model| (model, false));
-    for (model, has_deletions) in plain.chain([(Model::Register, true), (Model::Set, true)]) {
+    let deleting = Model::for_external_systems().filter(|model| model.deletion().is_some());
+    for (model, has_deletions) in plain.chain(deleting.map(|model| (model, true))) {
         for is_stale in [false, true] {
             let claims =
                 applicable_claims(model).filter(|claim| claim.allows_stale_reads() == is_stale);
@@ -110,10 +111,10 @@ fn measure(path: &Path, load: SyntheticLoad, claim: Claim) -> io::Result<ClaimRu
     let checks = result.checks.iter();
     let comparisons = checks.filter_map(|check| result.comparisons(&check.property));
     Ok(ClaimRun {
-        workload: match (load.has_deletions, load.model) {
-            (true, Model::Set) => "set+remove",
-            (true, _) => "register+delete",
-            (false, model) => model.as_str(),
+        workload: match load.model.deletion() {
+            Some(OpKind::Remove) if load.has_deletions => "set+remove",
+            Some(_) if load.has_deletions => "register+delete",
+            _ => load.model.as_str(),
         },
         claim: (!load.model.has_fixed_claim()).then(|| claim.as_str()),
         operations: load.operations,

@@ -8,7 +8,8 @@ use serde_json::{Value as Json, json};
 
 use crate::saved::history::{Line, Phase};
 use crate::workload::{
-    ACCOUNTS, Call, Model, OpGenerator, OpKind, OpMix, Operation, Outcome, Return,
+    ACCOUNTS, Call, Model, ModelExt, OpGenerator, OpKind, OpMix, Operation, Outcome, Readback,
+    Return, SessionState,
 };
 
 /// Number of clients; each always has an operation in flight.
@@ -126,13 +127,13 @@ impl ModelStore {
         let keys = self.keys.keys();
         let keys =
             keys.map(|key| serde_json::from_slice::<Json>(key.as_bytes()).expect("it was JSON"));
-        match model {
-            Model::Register => keys
+        match model.spec().readback {
+            Readback::Key => keys
                 .map(|key| op_without_value(OpKind::Read, Some(key)))
                 .collect(),
-            Model::Queue => vec![op_without_value(OpKind::Dequeue, None); self.queue.len() + 1],
-            Model::Mutex | Model::UniqueIds => Vec::new(),
-            _ if model.has_steps() => {
+            Readback::Drain => vec![op_without_value(OpKind::Dequeue, None); self.queue.len() + 1],
+            Readback::None => Vec::new(),
+            Readback::Transaction => {
                 let steps: Vec<Json> = keys.map(|key| json!(["r", key, null])).collect();
                 let read = |steps: &[Json]| Operation {
                     value: Some(steps.into()),
@@ -176,7 +177,7 @@ impl SyntheticLoad {
                 ..Client::default()
             })
             .collect();
-        let is_read_whole = matches!(self.model, Model::Set | Model::Log);
+        let is_read_whole = self.model.spec().readback == Readback::Collection;
         let (mut processes, mut begun, mut ended, mut at_us) = (CLIENTS as u64, 0, 0, 0);
         while ended < self.operations {
             at_us += 1;
@@ -229,16 +230,19 @@ impl SyntheticLoad {
 
     fn generator(self) -> OpGenerator {
         let mut mix = match self.model {
-            Model::Register => vec![(OpKind::Read, 2), (OpKind::Write, 2), (OpKind::Cas, 1)],
             Model::Set if self.has_deletions => vec![(OpKind::Add, 3)],
             Model::Set => vec![(OpKind::Add, 1)],
             Model::Log => vec![(OpKind::Append, 1)],
-            model => model.functions().iter().map(|&only| (only, 1)).collect(),
+            model => model.spec().default_mix.to_vec(),
         };
         if self.has_deletions {
             mix.extend(self.model.deletion().map(|kind| (kind, 1)));
         }
-        let keys = if self.model == Model::Mutex { 1 } else { KEYS };
+        let keys = if self.model.spec().session == SessionState::Lock {
+            1
+        } else {
+            KEYS
+        };
         let work = OpMix {
             keys,
             zipf: None,

@@ -3,7 +3,7 @@
 use paxosctl_text::grouped;
 
 use super::{Lint, Plan, TrafficAction};
-use crate::workload::{ELEMENTS_READ_PER_OPERATION, Model, OpKind, OpMix, THIN_READS_ABOVE};
+use crate::workload::{ELEMENTS_READ_PER_OPERATION, ModelExt, OpKind, Readback, THIN_READS_ABOVE};
 
 /// A history of this size needs several GiB of memory.
 const MAX_HISTORY_MIB: f64 = 1024.0;
@@ -12,7 +12,8 @@ const NUMBER_BYTES: f64 = 7.0;
 
 /// Estimates the values in the history of a register, set or log, from the loads that have a rate.
 pub(super) fn lint(plan: &Plan) -> Option<Lint> {
-    if !matches!(plan.workload, Model::Register | Model::Set | Model::Log) {
+    let spec = plan.workload.spec();
+    if !matches!(spec.readback, Readback::Key | Readback::Collection) {
         return None;
     }
     let (mut history_bytes, mut stored_bytes, mut full_reads, mut line) = (0.0, 0.0, 0.0, None);
@@ -31,8 +32,8 @@ pub(super) fn lint(plan: &Plan) -> Option<Lint> {
         let value_bytes = (f64::from(load.bytes.0 + load.bytes.1) / 2.0).max(NUMBER_BYTES);
         history_bytes += operations * value_bytes;
         has_bytes |= value_bytes > NUMBER_BYTES;
-        has_read_mix |= reads > 0.0
-            && OpMix::of_collection(plan.workload).is_some_and(|default| work.mix != default);
+        has_read_mix |=
+            reads > 0.0 && spec.readback == Readback::Collection && work.mix != spec.default_mix;
         if plan.workload.is_collection() {
             stored_bytes += (operations - reads) * value_bytes / f64::from(work.keys.max(1));
             let keys = f64::from(work.keys.max(1));

@@ -8,7 +8,7 @@ use paxosctl_faults::link::MessageKind;
 use super::expect::MAY_VIOLATE;
 use super::{Fault, Plan, TrafficAction, yaml};
 use crate::fault::{GroupMember, NodeSelector, ParamValue, Partition, Selector};
-use crate::workload::Model;
+use crate::workload::ModelExt;
 
 /// A cluster of this size may be sharded although its description does not say so: replica groups rarely exceed five.
 const MIN_SHARDED_SERVERS: usize = 6;
@@ -88,11 +88,14 @@ fn lint_single_key(plan: &Plan) -> Option<Lint> {
     };
     let mut loads = load_keys(plan);
     let (line, _) = loads.clone().next()?;
-    let help = match model {
-        _ if model.is_collection() || model.has_keys() => "spread the load: load: {keys: 20}",
-        Model::Counter | Model::UniqueIds => "use a workload with keys, such as set or register",
-        _ => return None,
+    let help = if model.is_collection() || model.has_keys() {
+        "spread the load: load: {keys: 20}"
+    } else if model.spec().has_single_key {
+        "use a workload with keys, such as set or register"
+    } else {
+        return None;
     };
+
     (has_faults && loads.all(|(_, keys)| keys == 1)).then(|| Lint {
         line,
         message: format!(

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 
 use super::{AckLatency, Plan, TrafficAction};
-use crate::workload::{Model, OpKind, Operation};
+use crate::workload::{ModelExt, OpKind, Operation, ProbeWrite, Readback, WorkloadSpec};
 
 /// Bounds of the interval between two operations.
 const MIN_INTERVAL: Duration = Duration::from_millis(10);
@@ -42,22 +42,27 @@ pub fn is_active(plan: &Plan) -> bool {
 
 /// The reason that the probe must not write.
 pub fn obstacle(plan: &Plan) -> Option<&'static str> {
-    let has_own_keys = plan.workload == Model::Register || plan.workload.has_steps();
+    let spec = plan.workload.spec();
     if plan.probe == Some(false) {
         Some("the plan has `probe: false`")
     } else if plan.traffic.is_empty() {
         Some("the plan has no traffic")
     } else if plan.system.maelstrom().is_some() {
         Some("Maelstrom nodes get none")
-    } else if matches!(plan.workload, Model::Mutex | Model::Bank | Model::Commands) {
+    } else if spec.probe.is_none() {
         Some("the workload allows no further write")
-    } else if plan.expects_reads() && !has_own_keys {
+    } else if plan.expects_reads() && shares_data(spec) {
         Some("`sees` would notice its writes")
     } else if plan.expect.stable_latency != AckLatency::default() {
         Some("`stable_latency` would measure its writes")
     } else {
         None
     }
+}
+
+/// Whether the plan's reads can return what the probe wrote.
+fn shares_data(spec: &WorkloadSpec) -> bool {
+    !matches!(spec.readback, Readback::Key | Readback::Transaction)
 }
 
 /// Whether the services that worked in the run must work after it.
@@ -120,7 +125,7 @@ pub enum Target {
 /// Generates the probe's operations on an external system.
 #[derive(Debug)]
 pub struct ProbeOps {
-    model: Model,
+    spec: &'static WorkloadSpec,
     /// The plan's first key or collection, or in a sharded system its first few.
     keys: Vec<Option<Json>>,
     /// The registers of the stream of writes, and of the roll calls.
@@ -135,7 +140,7 @@ pub struct ProbeOps {
 
 impl ProbeOps {
     pub fn new(plan: &Plan) -> ProbeOps {
-        let model = plan.workload;
+        let spec = plan.workload.spec();
         let is_sharded = plan.system.description().is_some_and(|it| it.is_sharded());
         let (mut scripted, mut has_amounts) = (BTreeSet::new(), false);
         // The keys and the type of value of each entry, and whether it writes.
@@ -156,8 +161,8 @@ impl ProbeOps {
                 TrafficAction::Load { load, .. } => {
                     has_amounts = true;
                     let count = load.work.as_ref().map_or(1, |work| work.keys);
-                    let has_keys = matches!(model, Model::Register | Model::Stream)
-                        || (model.is_collection() && (is_sharded || count > 1));
+                    let has_keys = matches!(spec.readback, Readback::Key | Readback::Partition)
+                        || (spec.model.is_collection() && (is_sharded || count > 1));
                     let visited = if is_sharded && has_keys {
                         count.min(MAX_KEYS)
                     } else {
@@ -176,7 +181,7 @@ impl ProbeOps {
         let (keys, writes_strings, _) = form.unwrap_or((vec![None], false, false));
         let own_key = |stem| unused_name(stem, |key| scripted.contains(&json!(key).to_string()));
         ProbeOps {
-            model,
+            spec,
             keys,
             own_keys: ["probe", "rollcall"].map(own_key),
             writes_strings,
@@ -188,15 +193,15 @@ impl ProbeOps {
 
     /// Whether the plan's own operations can observe the writes of a roll call, so that the history must hold them.
     pub fn shares_data(&self) -> bool {
-        self.model != Model::Register && !self.model.has_steps()
+        shares_data(self.spec)
     }
 
     /// The targets that the probe visits in turn. It only reads the plan's registers, since a write would replace data that
     /// spans a fault.
     pub fn targets(&self) -> Vec<Target> {
         let keys = 0..self.keys.len();
-        match self.model {
-            Model::Register if keys.len() > 1 => {
+        match self.spec.readback {
+            Readback::Key if keys.len() > 1 => {
                 let writes = keys.clone().take(MAX_OWN_KEYS).map(Target::Write);
                 writes.chain(keys.map(Target::Read)).collect()
             }
@@ -222,26 +227,27 @@ impl ProbeOps {
         });
         // A transaction has a fresh key, so that it conflicts with no other.
         let txn = |name, value: Json| (OpKind::Txn, None, Some(json!([[name, number, value]])));
-        let (function, key, value) = match (target, self.model) {
-            (_, Model::Mutex | Model::Echo | Model::Commands) => return None,
-            (Target::Read(_), model) if model.has_steps() => txn("r", Json::Null),
-            // A dequeue with an unknown outcome would excuse a lost element.
-            (Target::Read(_), Model::UniqueIds | Model::Queue) => return None,
-            (Target::Read(_), Model::Stream) => (OpKind::Read, key, Some(0.into())),
-            (Target::Read(_), _) => (OpKind::Read, key, None),
-            (_, Model::Register) => (OpKind::Write, own_key, Some(value)),
-            (_, Model::Set) => (OpKind::Add, key, Some(value)),
-            (_, Model::Log) => (OpKind::Append, key, Some(value)),
-            (_, Model::Queue) => (OpKind::Enqueue, key, Some(value)),
-            (_, Model::Counter) => (OpKind::Add, key, Some(self.increment.into())),
-            (_, Model::UniqueIds) => (OpKind::Generate, None, None),
-            (_, Model::Stream) => (OpKind::Send, key, Some(value)),
-            (_, Model::Watch) => (OpKind::Send, own_key, Some(value)),
-            (_, Model::ListAppend | Model::RwRegister | Model::LongFork) => {
-                txn(self.model.write_op_name(), 1.into())
-            }
-            (_, Model::Bank) => return None,
+        let (function, key, value) = match target {
+            Target::Read(_) => match self.spec.readback {
+                // A dequeue with an unknown outcome would excuse a lost element.
+                Readback::None | Readback::Drain => return None,
+                Readback::Transaction => txn("r", Json::Null),
+                Readback::Partition => (OpKind::Read, key, Some(0.into())),
+                Readback::Key | Readback::Collection | Readback::Sum | Readback::Snapshot => {
+                    (OpKind::Read, key, None)
+                }
+            },
+            Target::Write(_) => match self.spec.probe? {
+                ProbeWrite::OwnKey(function) => (function, own_key, Some(value)),
+                ProbeWrite::Element(function) => (function, key, Some(value)),
+                ProbeWrite::Increment => (OpKind::Add, key, Some(self.increment.into())),
+                ProbeWrite::Id => (OpKind::Generate, None, None),
+                ProbeWrite::Transaction | ProbeWrite::WriteOnceTransaction => {
+                    txn(self.spec.model.write_op_name(), 1.into())
+                }
+            },
         };
+
         Some(Operation {
             function,
             key,
@@ -251,14 +257,16 @@ impl ProbeOps {
 
     /// Prepares an operation for a retry. A store may refuse an element that it already has, so that gets a fresh value.
     pub fn renew(&mut self, mut operation: Operation) -> Operation {
+        let write = self.spec.probe;
         let element = match (operation.function, &mut operation.value) {
-            (OpKind::Add, _) if self.model == Model::Counter => None,
+            (OpKind::Add, _) if write == Some(ProbeWrite::Increment) => None,
             (OpKind::Add | OpKind::Append | OpKind::Enqueue | OpKind::Send, Some(element)) => {
                 Some(element)
             }
             (OpKind::Txn, Some(steps)) if steps[0][0] == "append" => steps[0].get_mut(2),
-            // Each of its keys is written once.
-            (OpKind::Txn, Some(steps)) if self.model == Model::LongFork && steps[0][0] == "w" => {
+            (OpKind::Txn, Some(steps))
+                if write == Some(ProbeWrite::WriteOnceTransaction) && steps[0][0] == "w" =>
+            {
                 steps[0].get_mut(1)
             }
             _ => None,

@@ -21,7 +21,7 @@ use crate::schedule;
 use crate::system::Claim;
 use crate::workload::interner::ValueId;
 use crate::workload::watch::Snapshot;
-use crate::workload::{Call, Model, Outcome, Return, Workload};
+use crate::workload::{Call, Model, ModelExt, Outcome, Readback, Return, SessionState, Workload};
 
 /// The writes of a run, and the current round of final reads.
 #[derive(Debug)]
@@ -61,10 +61,7 @@ impl Convergence {
     pub fn new(plan: &Plan) -> Option<Convergence> {
         let claim = Claim::for_plan(plan);
         let is_external = plan.system.description().is_some() && plan.system.maelstrom().is_none();
-        let is_read = !matches!(
-            plan.workload,
-            Model::Mutex | Model::UniqueIds | Model::Commands
-        );
+        let is_read = plan.workload.spec().readback != Readback::None;
         (is_external && is_read && Claim::allows_lag(plan)).then(|| Convergence {
             model: plan.workload,
             claim,
@@ -103,7 +100,9 @@ impl Convergence {
 
     /// Records a call. Returns whether it is a read that a later round supersedes; a dequeue is not, as it changes the queue.
     pub fn record_call(&mut self, call: &Call) -> bool {
-        if (self.model, call.operation.function) == (Model::Watch, OpKind::Poll) {
+        if self.model.spec().session == SessionState::Watches
+            && call.operation.function == OpKind::Poll
+        {
             return false;
         }
         let is_read = call.operation.only_reads();
@@ -157,8 +156,7 @@ impl Convergence {
             Outcome::Unknown if is_dequeue && self.claim == Claim::AtLeastOnce => Outcome::Fail,
             outcome => outcome,
         };
-        let has_results =
-            self.model.has_steps() || matches!(self.model, Model::Stream | Model::Watch);
+        let has_results = self.model.has_steps() || self.model.spec().has(OpKind::Send);
         let value = match &response.value {
             _ if !in_round && !is_dequeue && !has_results => operation.value,
             Some(value) => history.values.intern(value),
@@ -170,7 +168,8 @@ impl Convergence {
 
     /// Returns the anomalies of the current round that may disappear in a later round.
     pub fn lag(&self) -> Option<Lag> {
-        if self.model == Model::Watch {
+        let readback = self.model.spec().readback;
+        if readback == Readback::Snapshot {
             return self.revision_lag();
         }
         let servers = self.history.servers.len();
@@ -193,7 +192,7 @@ impl Convergence {
             |found: &Findings| found.property == "lost" && found.verdict() == Verdict::Undecided;
         let is_decided = !found.iter().any(is_open);
         let mut checks = violated(found);
-        if self.model == Model::Stream {
+        if readback == Readback::Partition {
             // A partition's new leader may report an end that lags. No other check depends on that end.
             return (checks.contains(&"lost") && !checks.contains(&"invented")).then(|| Lag {
                 checks: vec!["lost"],
@@ -213,7 +212,7 @@ impl Convergence {
             (spec.subject, spec.timing) == (Subject::Data, Timing::Untimed)
         };
         // A queue's rounds are never discarded.
-        if self.model != Model::Queue && checks.iter().any(is_conclusive) {
+        if readback != Readback::Drain && checks.iter().any(is_conclusive) {
             return None;
         }
         checks.retain(|check| CheckSpec::named(check).timing == Timing::Lag);

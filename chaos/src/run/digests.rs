@@ -9,7 +9,7 @@ use super::{Progress, Run, RunAbort, SHORT_TICK, TimeLimit};
 use crate::saved::history::micros;
 use crate::saved::record::{Digests, NO_REPLICA, ShardDigests};
 use crate::system::DigestProbe;
-use crate::workload::Model;
+use crate::workload::{ModelExt, Readback};
 
 const STABLE: Duration = Duration::from_micros(ShardDigests::STABLE_US);
 /// Time for which an optional command that fails is repeated.
@@ -35,7 +35,8 @@ impl<'a> Run<'a> {
         &mut self,
         settle: TimeLimit,
     ) -> Result<Option<Digests>, RunAbort> {
-        if self.plan.workload != Model::Queue || self.plan.newcomers().is_empty() {
+        if self.plan.workload.spec().readback != Readback::Drain || self.plan.newcomers().is_empty()
+        {
             return Ok(None);
         }
         self.compare_digests(settle)

@@ -4,7 +4,7 @@ use paxosctl_judge::txn::{Anomaly, Level};
 use paxosctl_judge::workloads::{Guarantee, SessionOrder};
 use serde::{Deserialize, Serialize};
 
-use crate::workload::Model;
+use crate::workload::{Model, ModelExt, SessionState};
 
 /// The guarantee that a system promises its clients, and is checked against.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,11 +78,11 @@ impl Claim {
     pub fn applies_to(self, model: Model) -> bool {
         match self {
             Claim::Linearizable => !model.has_transactions(),
-            Claim::Durable => !model.has_transactions() && model != Model::Mutex,
+            Claim::Durable => !model.has_transactions() && !Claim::Fenced.applies_to(model),
             Claim::Isolation(_) => model.has_transactions(),
             Claim::Ordered(_) => SessionOrder::supports(model),
-            Claim::AtLeastOnce => model.is_collection() || model == Model::Stream,
-            Claim::Fenced => model == Model::Mutex,
+            Claim::AtLeastOnce => model.spec().stores_elements(),
+            Claim::Fenced => model.spec().session == SessionState::Lock,
         }
     }
 
@@ -91,7 +91,7 @@ impl Claim {
     pub fn for_workload(self, model: Model) -> Claim {
         match self {
             claim if claim.applies_to(model) || claim == Claim::Linearizable => claim,
-            _ if model == Model::Mutex => Claim::Fenced,
+            _ if Claim::Fenced.applies_to(model) => Claim::Fenced,
             _ if !model.has_transactions() => Claim::Durable,
             claim => Level::all().next().map_or(claim, Claim::Isolation),
         }

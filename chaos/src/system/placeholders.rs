@@ -2,7 +2,7 @@
 
 use super::BuiltIn;
 use super::{Description, Group, SecretReference, UNMASKED};
-use crate::workload::Model;
+use crate::workload::{Model, ModelExt};
 
 /// The placeholder for `{`.
 const BRACE: &str = "brace";
@@ -157,7 +157,7 @@ impl Placeholders<'_> {
                 let mut models = [&self.workload]
                     .into_iter()
                     .chain(&self.description.workloads);
-                let model = models.find(|model| **model != Model::Commands);
+                let model = models.find(|model| !model.spec().runs_commands);
                 model.copied().unwrap_or_default().as_str().to_owned()
             }
             "here" => self.description.here.display().to_string(),

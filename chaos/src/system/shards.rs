@@ -1,7 +1,7 @@
 //! Sharded systems, in which each key belongs to one group of servers with its own leader.
 
 use super::{Command, Description, KEY_PLACEHOLDER, ProtocolSpec, escape_braces};
-use crate::workload::Model;
+use crate::workload::{Model, ModelExt};
 
 impl Description {
     /// Whether keys are known to be spread over several groups of servers.
@@ -44,9 +44,10 @@ impl Description {
 /// In a system with a leader per key, the key whose leader is tracked: the first key of a load. The built-in clients store
 /// a counter and the last unique id under the workload's name.
 pub fn tracked_key(description: &Description, workload: Model) -> Option<&'static str> {
-    let key = match workload {
-        Model::Counter | Model::UniqueIds => workload.as_str(),
-        _ => "k0",
+    let key = if workload.spec().has_single_key {
+        workload.as_str()
+    } else {
+        "k0"
     };
     description.has_leader_per_key().then_some(key)
 }

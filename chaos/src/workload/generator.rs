@@ -7,14 +7,11 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
-use super::{ACCOUNTS, Model, OpKind, OpMix, Operation};
+use super::{Model, ModelExt, OpKind, OpMix, Operation, SessionState};
 
 /// Default maximum transaction length and writes per key, as in Maelstrom.
 const DEFAULT_MAX_TXN_LENGTH: u32 = 4;
 const DEFAULT_MAX_WRITES_PER_KEY: u64 = 16;
-
-/// Number of keys read together to detect a long fork.
-const LONG_FORK_GROUP: u64 = 4;
 
 /// One `cas` in this many expects a wrong value. Otherwise only races would test its comparison.
 const MISMATCH_ONE_IN: u64 = 4;
@@ -34,7 +31,7 @@ pub struct OpGenerator {
     work: OpMix,
     /// Inclusive range of the length of written values. A maximum of 0 means bare numbers.
     bytes: (u32, u32),
-    rng: ChaCha8Rng,
+    pub(super) rng: ChaCha8Rng,
     /// Index of this load, the next unique number, and the stride between numbers.
     load_index: u32,
     next: u64,
@@ -57,7 +54,7 @@ pub struct OpGenerator {
     pub(crate) max_writes_per_key: u64,
     witnesses: Option<Witnesses>,
     /// Number of keys that a `long-fork` has written.
-    fork_writes: u64,
+    pub(super) fork_writes: u64,
     /// Whether the operations of a set, log or queue carry a key.
     has_collection_keys: bool,
     /// The acknowledged additions that a `remove` may undo, and the number of all acknowledged ones.
@@ -223,14 +220,6 @@ impl OpGenerator {
         }
         let value = match kind {
             OpKind::Read | OpKind::Dequeue | OpKind::Acquire | OpKind::Delete => None,
-            OpKind::Transfer => {
-                let from = self.rng.random_range(0..ACCOUNTS);
-                let to = (from + self.rng.random_range(1..ACCOUNTS)) % ACCOUNTS;
-                Some(json!({"from": from, "to": to, "amount": self.rng.random_range(1..=5)}))
-            }
-            OpKind::Add if self.model == Model::Counter => {
-                Some(self.rng.random_range(self.counter_deltas.clone()).into())
-            }
             OpKind::Cas => {
                 let from = key.map(|key| self.expected_value(key));
                 Some(Json::Array(vec![
@@ -238,8 +227,7 @@ impl OpGenerator {
                     self.fresh_value(),
                 ]))
             }
-            // Plan workloads have no other kinds of operation.
-            _ => Some(self.fresh_value()),
+            _ => Some(self.draw_argument()),
         };
         Operation {
             function: kind,
@@ -267,10 +255,7 @@ impl OpGenerator {
             let number = self.fresh_value();
             format!("Please echo {number}").into()
         });
-        let value = (kind == OpKind::Txn).then(|| match self.model {
-            Model::LongFork => self.long_fork_txn(),
-            _ => self.transaction(),
-        });
+        let value = (kind == OpKind::Txn).then(|| self.draw_argument());
         Operation {
             function: kind,
             key,
@@ -278,22 +263,13 @@ impl OpGenerator {
         }
     }
 
-    /// Writes the next key, or reads the group of the latest key, where writes are in flight.
-    fn long_fork_txn(&mut self) -> Json {
-        let key = |number: u64| number * self.stride + u64::from(self.load_index);
-        if self.rng.random_ratio(1, 3) {
-            self.fork_writes += 1;
-            return json!([["w", key(self.fork_writes - 1), 1]]);
-        }
-        let first = self.fork_writes.saturating_sub(1) / LONG_FORK_GROUP * LONG_FORK_GROUP;
-        (first..first + LONG_FORK_GROUP)
-            .map(|number| json!(["r", key(number), null]))
-            .collect()
+    fn draw_argument(&mut self) -> Json {
+        (self.model.spec().argument.draw)(self)
     }
 
     /// Generates reads and writes of a few keys. A key that reaches its write limit is replaced by a fresh key, so that
     /// version histories stay short.
-    fn transaction(&mut self) -> Json {
+    pub(super) fn transaction(&mut self) -> Json {
         let writes = self.model.write_op_name();
         let steps = self.rng.random_range(1..=self.max_txn_length);
         let stride = |_| {
@@ -352,7 +328,7 @@ impl OpGenerator {
     }
 
     fn pick_op_kind(&mut self) -> OpKind {
-        if self.model == Model::Mutex {
+        if self.model.spec().session == SessionState::Lock {
             // A `release` is not generated: it follows a successful `acquire`.
             return OpKind::Acquire;
         }
@@ -427,6 +403,11 @@ impl OpGenerator {
         }
     }
 
+    /// The number at this index in a sequence that shares no number with that of another load.
+    pub(super) fn own_number(&self, index: u64) -> u64 {
+        index * self.stride + u64::from(self.load_index)
+    }
+
     /// Returns a number that was never used before.
     pub(super) fn fresh_number(&mut self) -> u64 {
         self.next += self.stride;
@@ -434,7 +415,7 @@ impl OpGenerator {
     }
 
     /// Returns a value that was never written before.
-    fn fresh_value(&mut self) -> Json {
+    pub(super) fn fresh_value(&mut self) -> Json {
         let number = self.fresh_number();
         let (min, max) = self.bytes;
         if max == 0 {

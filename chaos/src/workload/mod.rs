@@ -1,10 +1,26 @@
 //! Client operations and workloads, common to all systems.
 //!
 //! An *operation* is a client request, from its invocation to its completion. A *workload* is a set of operations, and
-//! the [`Model`] that specifies their correct results.
+//! the [`Model`] that specifies their correct results. Each workload is declared in a file of its own, as a
+//! [`WorkloadSpec`], and listed in [`ModelExt::spec`].
 
+mod bank;
+mod commands;
+mod counter;
+mod echo;
 mod generator;
 mod kafka;
+mod list_append;
+mod log;
+mod long_fork;
+mod mutex;
+mod queue;
+mod register;
+mod rw_register;
+mod set;
+mod smoke;
+mod spec;
+mod unique_ids;
 pub mod watch;
 
 use std::fmt;
@@ -17,6 +33,43 @@ pub use generator::{OpGenerator, SharedKeys};
 pub use kafka::{KafkaGenerator, KafkaOptions};
 pub use paxosctl_judge::interner;
 pub use paxosctl_judge::workloads::{ACCOUNTS, JepsenWorkload, Model, OpKind, Outcome, Workload};
+pub use smoke::{ExpectedResponse, SmokeOp, SmokeTest};
+use spec::{Argument, CheckProfile, SearchProfile};
+pub(crate) use spec::{DEFAULT_KEYS, ProbeWrite};
+pub use spec::{Readback, SessionState, WorkloadSpec};
+
+/// Links a [`Model`], which the judge's crate defines, to its declaration.
+pub trait ModelExt {
+    fn spec(self) -> &'static WorkloadSpec;
+}
+
+impl ModelExt for Model {
+    fn spec(self) -> &'static WorkloadSpec {
+        match self {
+            Model::Register => &register::REGISTER,
+            Model::Set => &set::SET,
+            Model::Log => &log::LOG,
+            Model::Queue => &queue::QUEUE,
+            Model::Counter => &counter::COUNTER,
+            Model::Echo => &echo::ECHO,
+            Model::UniqueIds => &unique_ids::UNIQUE_IDS,
+            Model::ListAppend => &list_append::LIST_APPEND,
+            Model::RwRegister => &rw_register::RW_REGISTER,
+            Model::Stream => &kafka::KAFKA,
+            Model::Mutex => &mutex::MUTEX,
+            Model::Bank => &bank::BANK,
+            Model::LongFork => &long_fork::LONG_FORK,
+            Model::Watch => &watch::WATCH,
+            Model::Commands => &commands::COMMANDS,
+        }
+    }
+}
+
+/// The workload that a plan or a description selects by this name. Maelstrom's workloads have names of their own.
+pub fn named(name: &str) -> Option<Model> {
+    let mut all = Model::describable().chain([Model::Commands]);
+    all.find(|model| model.as_str() == name)
+}
 
 /// An operation that a client is to execute.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -62,19 +115,16 @@ impl OpMix {
         }
     }
 
-    /// The default mix of a set or a log. Reads are rare, because each returns the whole collection.
-    pub(crate) fn of_collection(model: Model) -> Option<[(OpKind, u32); 2]> {
-        let write = match model {
-            Model::Set => OpKind::Add,
-            Model::Log => OpKind::Append,
-            _ => return None,
-        };
-        Some([(OpKind::Read, 1), (write, 20)])
+    /// The default mix of a set or a log.
+    pub(crate) fn of_collection(model: Model) -> Option<Vec<(OpKind, u32)>> {
+        let spec = model.spec();
+        (spec.readback == Readback::Collection).then(|| spec.default_mix.to_vec())
     }
 
     /// Whether reads become rarer as the collection grows.
     pub(crate) fn thins_reads(&self, model: Model) -> bool {
-        !self.is_pinned && OpMix::of_collection(model).is_some_and(|default| self.mix == default)
+        let spec = model.spec();
+        !self.is_pinned && spec.readback == Readback::Collection && self.mix == spec.default_mix
     }
 
     pub(crate) fn has(&self, wanted: OpKind) -> bool {
@@ -138,6 +188,11 @@ pub struct Return {
 }
 
 impl Operation {
+    /// The value, or `null` if there is none.
+    fn argument(&self) -> &Json {
+        self.value.as_ref().unwrap_or(&Json::Null)
+    }
+
     /// Whether the operation is read-only.
     pub fn only_reads(&self) -> bool {
         let steps = self.value.as_ref().and_then(Json::as_array);

@@ -15,17 +15,17 @@ use super::trial::{Attempt, Purpose, Trial};
 use paxosctl_engine::saved::history::Line;
 use paxosctl_engine::saved::result::{Outcome, RunResult};
 use paxosctl_engine::system::{Claim, Description};
-use paxosctl_engine::workload::{self, Model, OpKind};
+use paxosctl_engine::workload::{self, Model, ModelExt, OpKind, SessionState};
 
 /// A `cas` may fail on a correct system, so fewer failures than this say nothing about its support.
 const MIN_FAILED_CAS: usize = 10;
 
-const OPTIONAL: [(Model, Mode); 5] = [
-    (Model::Register, Mode::Deletes),
-    (Model::Set, Mode::Removals),
-    (Model::Stream, Mode::Transactions),
-    (Model::Stream, Mode::Groups),
-    (Model::Watch, Mode::Progress),
+const OPTIONAL: [Mode; 5] = [
+    Mode::Deletes,
+    Mode::Removals,
+    Mode::Transactions,
+    Mode::Groups,
+    Mode::Progress,
 ];
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -49,6 +49,18 @@ impl Mode {
             Mode::Progress => "progress",
             Mode::Deletes => "deletes",
             Mode::Removals => "removals",
+        }
+    }
+
+    /// Whether the workload has the feature that this mode exercises.
+    fn applies_to(self, workload: Model) -> bool {
+        let spec = workload.spec();
+        match self {
+            Mode::Plain => true,
+            Mode::Deletes => spec.has(OpKind::Delete),
+            Mode::Removals => spec.has(OpKind::Remove),
+            Mode::Transactions | Mode::Groups => spec.session == SessionState::Consumer,
+            Mode::Progress => spec.session == SessionState::Watches,
         }
     }
 
@@ -77,9 +89,10 @@ impl Subject {
                     .is_some_and(|it| it.declared_deletion(*workload).is_some()),
                 _ => true,
             };
-            self.workloads.contains(workload) && is_allowed
+            self.workloads.contains(workload) && mode.applies_to(*workload) && is_allowed
         };
-        OPTIONAL.into_iter().filter(applies).collect()
+        let all = Model::describable().flat_map(|workload| OPTIONAL.map(|mode| (workload, mode)));
+        all.filter(applies).collect()
     }
 
     /// The description, if the search chooses its own operations and may add deletions.
@@ -151,7 +164,9 @@ impl Explorer {
     fn probed_operation(&self, trial: &Trial) -> Option<OpKind> {
         match trial.candidate.mode {
             _ if !self.is_probe(trial) => None,
-            Mode::Plain => (trial.candidate.workload == Model::Register).then_some(OpKind::Cas),
+            Mode::Plain => {
+                Some(OpKind::Cas).filter(|cas| trial.candidate.workload.spec().has(*cas))
+            }
             Mode::Transactions => Some(OpKind::Txn),
             Mode::Groups => Some(OpKind::Poll),
             Mode::Deletes => Some(OpKind::Delete),
@@ -210,9 +225,7 @@ impl Profile {
     /// The modes of a workload that the search uses.
     pub(super) fn modes_of(&self, workload: Model) -> Vec<Mode> {
         let used = (OPTIONAL.into_iter())
-            .filter(|(model, mode)| *model == workload && self.modes.contains(mode));
-        once(Mode::Plain)
-            .chain(used.map(|(_, mode)| mode))
-            .collect()
+            .filter(|mode| mode.applies_to(workload) && self.modes.contains(mode));
+        once(Mode::Plain).chain(used).collect()
     }
 }

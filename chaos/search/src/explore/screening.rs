@@ -22,7 +22,9 @@ use paxosctl_engine::fault::kill::KILL;
 use paxosctl_engine::fault::partition::PARTITION;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::saved::result::RunResult;
-use paxosctl_engine::workload::Model;
+
+/// In a workload of a lower weight, the damage of a fault could go unnoticed.
+const MIN_REVEALING_WEIGHT: u32 = 6;
 
 /// Paces for which each fault lasts that restarts nothing.
 const LASTS: f64 = 1.0;
@@ -70,8 +72,7 @@ impl Explorer {
                 Some(kind) if is_destructive(kind) => separate.push(vec![trial]),
                 Some(kind) if restarts(kind) => restarting.push(trial),
                 Some(_) => others.push(trial),
-                // The damage of a fault could go unnoticed in this workload.
-                None if weight(trial.candidate.workload) < weight(Model::Register) => {
+                None if weight(trial.candidate.workload) < MIN_REVEALING_WEIGHT => {
                     separate.push(vec![trial]);
                 }
                 None => combined.push(vec![trial]),

@@ -8,7 +8,7 @@ use super::kinds::is_claimed;
 use paxosctl_engine::plan::emit::{self, quoted};
 use paxosctl_engine::plan::{DiskKind, Expect, Plan, RandomFaults, Requirement, TrafficAction};
 use paxosctl_engine::system::{CommandRole, Description, Release};
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::{Model, ModelExt};
 
 /// The system to explore, with its settings.
 #[derive(Debug, Clone)]
@@ -25,17 +25,9 @@ pub struct Subject {
     pub(super) sizes: Vec<u16>,
 }
 
-/// The share of the runs that a workload gets. A log reveals every lost, repeated or reordered write, and a set every
-/// lost write, whereas an overwrite hides what a register lost. Registers are read most often, and so reveal stale reads.
+/// The share of the runs that a workload gets.
 pub(super) fn weight(workload: Model) -> u32 {
-    match workload {
-        Model::Log | Model::Stream => 12,
-        Model::Set | Model::ListAppend => 9,
-        Model::Register => 6,
-        Model::Watch => 4,
-        Model::Queue | Model::Counter | Model::RwRegister => 2,
-        _ => 1,
-    }
+    workload.spec().search.weight
 }
 
 impl Subject {

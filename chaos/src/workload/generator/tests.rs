@@ -140,9 +140,7 @@ fn removals_undo_most_acknowledged_additions_once() {
 #[test]
 fn only_the_default_mix_reads_a_large_collection_less_often() {
     let reads = |size: usize, is_pinned| {
-        let mix = OpMix::of_collection(Model::Log)
-            .expect("a collection")
-            .to_vec();
+        let mix = Model::Log.spec().default_mix.to_vec();
         let work = OpMix {
             is_pinned,
             ..OpMix::new(1, mix)

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use paxosctl_engine::workload::{Model, OpKind, Operation};
+use paxosctl_engine::workload::{Model, ModelExt, OpKind, Operation, Readback};
 use paxosctl_judge::workloads::kafka;
 use serde_json::{Value as Json, json};
 
@@ -34,7 +34,7 @@ impl FinalReadOps {
 
     /// Records the keys of an invoked operation. A load's keys become known only as it runs.
     pub fn record_op(&mut self, operation: &Operation) {
-        if self.model == Model::Stream {
+        if self.model.spec().readback == Readback::Partition {
             let steps = operation
                 .value
                 .iter()
@@ -67,48 +67,35 @@ impl FinalReadOps {
 
     /// Operations that read everything once. For each queue it is one dequeue, repeated until it returns nothing.
     pub fn all(&self) -> VecDeque<Operation> {
-        if matches!(self.model, Model::Mutex | Model::UniqueIds) {
-            return VecDeque::new();
-        }
-        let key = |key: &String| serde_json::from_slice::<Json>(key.as_bytes()).ok();
-        if self.model == Model::Stream {
-            // The first page of each partition.
-            let read = |text| Operation {
-                function: OpKind::Read,
-                key: key(text),
-                value: Some(0.into()),
-            };
-            return self.keys.iter().map(read).collect();
-        }
-        if self.model.has_steps() {
-            let keys: Vec<&String> = self.keys.iter().collect();
-            let steps = |keys: &[&String]| {
-                keys.iter()
-                    .map(|text| json!(["r", key(text), null]))
-                    .collect()
-            };
-            let read = |keys| Operation {
-                function: OpKind::Txn,
-                key: None,
-                value: Some(steps(keys)),
-            };
-            return keys.chunks(KEYS_PER_TXN).map(read).collect();
-        }
-        let read = |key: Option<Json>| Operation {
-            function: match self.model {
-                Model::Queue => OpKind::Dequeue,
-                _ => OpKind::Read,
-            },
+        let parse = |key: &String| serde_json::from_slice::<Json>(key.as_bytes()).ok();
+        let keys = self.keys.iter().map(parse);
+        let op = |function, key, value| Operation {
+            function,
             key,
-            value: None,
+            value,
         };
-        let keyed = self.keys.iter().map(|text| read(key(text)));
-        if self.model.has_keys() {
-            keyed.collect()
-        } else if self.model.is_collection() && !self.keys.is_empty() {
-            keyed.chain(self.has_keyless.then(|| read(None))).collect()
-        } else {
-            VecDeque::from([read(None)])
+        let keyless = (self.has_keyless || self.keys.is_empty()).then_some(None);
+        match self.model.spec().readback {
+            Readback::None => VecDeque::new(),
+            Readback::Key => keys.map(|key| op(OpKind::Read, key, None)).collect(),
+            Readback::Collection => keys
+                .chain(keyless)
+                .map(|key| op(OpKind::Read, key, None))
+                .collect(),
+            Readback::Drain => keys
+                .chain(keyless)
+                .map(|key| op(OpKind::Dequeue, key, None))
+                .collect(),
+            Readback::Sum | Readback::Snapshot => [op(OpKind::Read, None, None)].into(),
+            // The first page of each partition.
+            Readback::Partition => keys
+                .map(|key| op(OpKind::Read, key, Some(0.into())))
+                .collect(),
+            Readback::Transaction => {
+                let steps: Vec<Json> = keys.map(|key| json!(["r", key, null])).collect();
+                let txn = |steps: &[Json]| op(OpKind::Txn, None, Some(steps.into()));
+                steps.chunks(KEYS_PER_TXN).map(txn).collect()
+            }
         }
     }
 }

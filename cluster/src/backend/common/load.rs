@@ -7,7 +7,8 @@ use paxosctl_engine::plan::{Load, Plan, Traffic, TrafficAction};
 use paxosctl_engine::system::Description;
 use paxosctl_engine::workload::watch::{FinalPolls, WatchGenerator};
 use paxosctl_engine::workload::{
-    KafkaGenerator, Model, OpGenerator, OpKind, OpMix, Operation, Outcome, SharedKeys,
+    KafkaGenerator, Model, ModelExt, OpGenerator, OpKind, OpMix, Operation, Outcome, SessionState,
+    SharedKeys,
 };
 use paxosctl_judge::workloads::kafka;
 use paxosctl_node::client::{Pace, Pacer};
@@ -147,7 +148,7 @@ struct Resumption {
 impl RunningLoad {
     /// Starts a load now. `position` is its zero-based index and the number of loads.
     pub fn new(load: &Load, model: Model, position: (u64, u64), now: Duration) -> RunningLoad {
-        let kafka = (model == Model::Stream).then(|| {
+        let kafka = (model.spec().session == SessionState::Consumer).then(|| {
             KafkaGenerator::new(
                 &work(load, model),
                 load.kafka,
@@ -156,7 +157,7 @@ impl RunningLoad {
                 position,
             )
         });
-        let watch = (model == Model::Watch).then(|| {
+        let watch = (model.spec().session == SessionState::Watches).then(|| {
             WatchGenerator::new(
                 &work(load, model),
                 load.watch,

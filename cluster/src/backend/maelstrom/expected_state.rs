@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use paxosctl_engine::workload::{Model, OpKind, Operation, Outcome};
+use paxosctl_engine::workload::{Model, ModelExt, OpKind, Operation, Outcome, Readback};
 use serde_json::Value as Json;
 
 use super::protocol::Completion;
@@ -52,8 +52,8 @@ impl ExpectedState {
 
     /// Whether this content of a node includes everything that was acknowledged.
     pub fn is_satisfied_by(&self, model: Model, content: &[String]) -> bool {
-        match model {
-            Model::Counter => self.is_indeterminate || content == [self.sum.to_string()],
+        match model.spec().readback {
+            Readback::Sum => self.is_indeterminate || content == [self.sum.to_string()],
             _ => self
                 .elements
                 .iter()

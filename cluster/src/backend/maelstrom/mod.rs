@@ -36,7 +36,7 @@ use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Delivery, JobId, JobTable, MessageCounts, NodeChange,
     Observation, Op,
 };
-use paxosctl_engine::workload::{Model, OpGenerator, Operation};
+use paxosctl_engine::workload::{ModelExt, OpGenerator, Operation, Readback};
 use paxosctl_text as text;
 
 use crate::backend::common::final_read_ops::FinalReadOps;
@@ -364,9 +364,9 @@ impl MaelstromBackend {
         let indexes = self.running_nodes();
         let now = self.clock();
         let last = |all: VecDeque<Operation>| Clients::final_reads(&all, indexes.len(), now);
-        let task = match self.config.workload.model() {
-            Model::Set | Model::Counter | Model::Register => last(self.reads.all()),
-            Model::Stream => {
+        let task = match self.config.workload.model().spec().readback {
+            Readback::Key | Readback::Collection | Readback::Sum => last(self.reads.all()),
+            Readback::Partition => {
                 self.final_polls = Some(TimeLimit {
                     from: self.now(),
                     length: clients::FINAL_POLL_TIMEOUT,

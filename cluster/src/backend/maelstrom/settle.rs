@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use paxosctl_engine::under_test::{Backend, Observation};
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::{ModelExt, Readback};
 use serde_json::json;
 
 use super::MaelstromBackend;
@@ -44,7 +44,8 @@ impl MaelstromBackend {
         // From now on, nodes may need their own timers.
         self.skips_time = false;
         // Other workloads do not promise convergence.
-        if !matches!(self.config.workload.model(), Model::Set | Model::Counter) {
+        let readback = self.config.workload.model().spec().readback;
+        if !matches!(readback, Readback::Collection | Readback::Sum) {
             return self.inbox.push(Observation::Settled);
         }
         self.settling = Some(ConvergenceProbe {

@@ -18,7 +18,7 @@ use paxosctl_engine::run::image_options;
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::result::Verdict;
 use paxosctl_engine::system::Description;
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::ModelExt;
 use paxosctl_text::{sanitize, time};
 use serde_json::json;
 
@@ -100,7 +100,7 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
             sanitize(&storage)
         )));
     }
-    if let Some(reason) = unsupported_reason(plan.workload) {
+    if let Some(reason) = plan.workload.spec().crash_obstacle {
         return Err(Failure::Usage(reason.into()));
     }
     let seed = match (args.seed, &saved) {
@@ -332,23 +332,4 @@ impl<'a> CrashTest<'a> {
         let text = serde_json::to_string_pretty(&check).expect("it is JSON");
         self.dir.save(&self.dir.cuts(), &text)
     }
-}
-
-/// The reason that the recoveries of this workload cannot be checked, if there is one.
-fn unsupported_reason(workload: Model) -> Option<&'static str> {
-    Some(match workload {
-        Model::Stream => {
-            "crash states cannot be tested with the kafka workload: use `workload: log`, or `power_off` in a plan"
-        }
-        Model::Watch => {
-            "crash states cannot be tested with the watch workload, because a recovery is checked by reads and resumes no watch: use `workload: register`, or `power_off` in a plan"
-        }
-        Model::Mutex => {
-            "a lock ends with its holder, and is nothing that a disk must keep: try another workload"
-        }
-        Model::Commands => {
-            "crash states cannot be tested with load commands, because a recovery is checked by a client's reads: use `explore`, or `power_off` in a plan"
-        }
-        _ => return None,
-    })
 }

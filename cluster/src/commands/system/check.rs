@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use paxosctl_engine::system::{Description, ProtocolSpec};
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::{Model, ModelExt};
 use paxosctl_text::sanitize;
 
 use super::hints::{missing_files, single_server_warning};
@@ -59,7 +59,7 @@ fn check_workloads(description: &Description) -> Result<(), Failure> {
     };
     let missing = listed
         .iter()
-        .filter(|model| !protocol.supports(**model) && **model != Model::Commands);
+        .filter(|model| !protocol.supports(**model) && !model.spec().runs_commands);
     let missing: Vec<&str> = missing.map(|model| model.as_str()).collect();
     // A description that lists no workloads allows all.
     if missing.is_empty() || listed.starts_with(&Model::ALL) {

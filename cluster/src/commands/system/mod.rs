@@ -4,7 +4,7 @@ mod check;
 mod hints;
 mod list;
 mod new;
-mod smoke_ops;
+mod smoke_response;
 mod smoke_test;
 mod try_commands;
 mod version;

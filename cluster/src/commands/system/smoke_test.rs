@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use paxosctl_engine::name::server_of;
 use paxosctl_engine::saved::result::Outcome as CheckOutcome;
 use paxosctl_engine::system::{Description, ProtocolSpec};
-use paxosctl_engine::workload::{Model, OpKind, Outcome};
+use paxosctl_engine::workload::{Model, ModelExt, OpKind, Outcome, SessionState, SmokeOp};
 use paxosctl_text::{count, message, sanitize};
 
 use super::hints::hint;
-use super::smoke_ops::{Problem, SmokeOp, final_op, reconnect_probe, smoke_ops};
+use super::smoke_response::{Problem, check_response};
 use super::try_commands;
 use crate::backend::external::{SmokeCluster, StartError, malformed_log, still_waiting};
 use crate::clients::login;
@@ -202,10 +202,10 @@ impl SmokeTest<'_> {
         let mut working = Vec::new();
         let mut failed: Vec<(Model, Problem)> = Vec::new();
         let models = self.description.workloads.iter().copied();
-        for model in models.filter(|model| *model != Model::Commands) {
+        for model in models.filter(|model| !model.spec().runs_commands) {
             let timeout = match working.is_empty() && failed.is_empty() {
                 true => RESPONSE_TIMEOUT,
-                false if model == Model::Stream => RESPONSE_TIMEOUT,
+                false if model.spec().session == SessionState::Consumer => RESPONSE_TIMEOUT,
                 false if is_unrestricted => Duration::ZERO,
                 false => MAX_FIRST_RESPONSE,
             };
@@ -253,7 +253,7 @@ impl SmokeTest<'_> {
         let mut without_cas = false;
         let started = Instant::now();
         let mut slowest = Duration::ZERO;
-        for (index, op) in smoke_ops(model).iter().enumerate() {
+        for (index, op) in (model.spec().smoke_test)().steps.iter().enumerate() {
             let begun = Instant::now();
             let (response, checked) = self.invoke(op, timeout)?;
             if index == 0 && started.elapsed() > MAX_FIRST_RESPONSE && checked.is_ok() {
@@ -301,7 +301,8 @@ impl SmokeTest<'_> {
     ) -> Result<(Outcome, Result<(), Problem>), Abort> {
         let mut operation = op.operation.clone();
         // Plans give a sharded system keys. Each workload gets its own, since Kafka stores all of them in one way.
-        if let Some(model @ (Model::Set | Model::Log | Model::Queue)) = self.connected
+        if let Some(model) = self.connected
+            && model.is_collection()
             && self.description.is_sharded()
         {
             operation.key = Some(model.as_str().into());
@@ -309,7 +310,7 @@ impl SmokeTest<'_> {
         let begun = Instant::now();
         loop {
             let response = self.trial.perform(operation.clone())?;
-            let checked = op.check(&response);
+            let checked = check_response(op, &response);
             // If reads may be stale, a later read can return the right value.
             let may_change = response.outcome != Outcome::Ok
                 || op.awaits_record()
@@ -402,7 +403,8 @@ impl SmokeTest<'_> {
                 self.connected = Some(*model);
                 self.trial.start_client(*model)?;
             }
-            if let Some(operation) = reconnect_probe(*model) {
+            let test = (model.spec().smoke_test)();
+            if let Some(operation) = test.reconnect {
                 let begun = Instant::now();
                 while self.trial.perform(operation.clone())?.outcome != Outcome::Ok
                     && begun.elapsed() < RESPONSE_TIMEOUT
@@ -410,7 +412,7 @@ impl SmokeTest<'_> {
                     thread::sleep(RETRY_INTERVAL);
                 }
             }
-            let op = final_op(*model);
+            let op = test.final_op;
             let (response, checked) = self.invoke(&op, RESPONSE_TIMEOUT)?;
             let Err(problem) = checked else { continue };
             let mut problem = self.with_context(*model, &op, response, problem);

@@ -14,7 +14,7 @@ use crate::explore::profile::Profile;
 use crate::explore::subject::is_sharded;
 use paxosctl_engine::fault::search::log_uniform;
 use paxosctl_engine::system::{Claim, Description, ProtocolSpec};
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::{Model, ModelExt, OpKind, Readback, SessionState};
 
 /// Bound on the writes of one run. Every read of a set or a log returns all of them.
 pub(in crate::explore) const MAX_WRITES: f64 = 3000.0;
@@ -57,12 +57,7 @@ impl Traffic {
 
 /// The unconditional write of a workload that also has plain reads.
 pub(in crate::explore) fn write_operation(workload: Model) -> Option<&'static str> {
-    match workload {
-        Model::Register => Some("write"),
-        Model::Counter | Model::Set => Some("add"),
-        Model::Log => Some("append"),
-        _ => None,
-    }
+    workload.spec().search.plain_write.map(OpKind::as_str)
 }
 
 /// A load that only polls, and so keeps its streams busy while writes block.
@@ -115,7 +110,7 @@ impl Profile {
             Volume::Moderate => log_uniform(rng, 50.0, 120.0),
             Volume::Heavy => log_uniform(rng, 150.0, 350.0),
         };
-        if workload == Model::Commands {
+        if workload.spec().runs_commands {
             let rate = (rate / COMMAND_COST).max(3.0).round();
             let sessions = COMMAND_SESSIONS[usize::from(is_patient)];
             return vec![Load::new(sessions, rate, None, operations.clone())];
@@ -140,14 +135,14 @@ impl Profile {
         }
         let keys = self.keys(workload, servers, rng);
         let mut loads = vec![Load::new(sessions[0], rate, keys, operations.clone())];
-        if workload == Model::Watch {
+        if workload.spec().session == SessionState::Watches {
             loads.push(watchers(sessions[1], volume, operations.mode, rng));
         }
         let Some(write) = write_operation(workload) else {
             return loads;
         };
-        let read_rate = match workload {
-            Model::Set | Model::Log => log_uniform(rng, 15.0, 50.0).min(3000.0 / rate),
+        let read_rate = match workload.spec().readback {
+            Readback::Collection => log_uniform(rng, 15.0, 50.0).min(3000.0 / rate),
             _ => log_uniform(rng, 40.0, 120.0),
         };
         let read_rate = (read_rate * scale * share).max(2.0).round();
@@ -161,8 +156,8 @@ impl Profile {
             return loads;
         }
         // A read is only seen to be stale if its key was written during the absence.
-        let keys = match (is_patient, workload) {
-            (true, Model::Register) => Some(Keys::Uniform(3)),
+        let keys = match (is_patient, workload.spec().readback) {
+            (true, Readback::Key) => Some(Keys::Uniform(3)),
             _ => keys,
         };
         let slow = |sessions: u16, operations| {
@@ -189,12 +184,13 @@ impl Profile {
     pub(in crate::explore) fn can_saturate(&self, workload: Model) -> bool {
         self.subject.base.traffic.is_empty()
             && self.subject.is_observable()
-            && !matches!(workload, Model::Mutex | Model::Commands)
+            && workload.spec().session != SessionState::Lock
+            && !workload.spec().runs_commands
     }
 
     /// Whether values may be long strings. A user's client may know only numbers, and a read of a set or a log returns all values.
     pub(super) fn can_pad(&self, workload: Model) -> bool {
-        workload == Model::Register
+        workload.spec().readback == Readback::Key
             && (self.declared_bytes().is_some()
                 || matches!(
                     self.protocol(),
@@ -222,9 +218,9 @@ impl Profile {
         length: f64,
         rng: &mut ChaCha8Rng,
     ) -> Vec<Load> {
-        let keys = match workload {
+        let keys = match workload.spec().readback {
             // An overwrite hides a lost write, and concurrent writes to one key are costly to check.
-            Model::Register => Some(Keys::Uniform(2000)),
+            Readback::Key => Some(Keys::Uniform(2000)),
             _ => self.keys(workload, servers, rng),
         };
         let write = write_operation(workload);
@@ -241,10 +237,10 @@ impl Profile {
         };
         let rate = (writes as f64 / length).ceil();
         let mut loads = vec![Load::new(sessions, rate, keys, mix)];
-        if workload == Model::Watch {
+        if workload.spec().session == SessionState::Watches {
             loads.push(watchers(readers, Volume::Heavy, operations.mode, rng));
         } else if write.is_some() {
-            let rate = if matches!(workload, Model::Set | Model::Log) {
+            let rate = if workload.spec().readback == Readback::Collection {
                 0.5
             } else {
                 100.0
@@ -275,7 +271,7 @@ impl Profile {
                 .is_some_and(|protocol| !protocol.runs_commands())
         };
         // These sessions each need a client process or a connection of their own.
-        let is_costly = matches!(workload, Model::Mutex | Model::Stream | Model::Watch)
+        let is_costly = workload.spec().session != SessionState::None
             || matches!(Claim::for_plan(&self.subject.base), Claim::Ordered(_));
         match description {
             _ if is_costly => [2, 1, 0],
@@ -287,14 +283,14 @@ impl Profile {
 
     /// The keys of the loads; `None` for the default.
     fn keys(&self, workload: Model, servers: u16, rng: &mut ChaCha8Rng) -> Option<Keys> {
-        Some(match workload {
+        Some(match workload.spec().readback {
             // Few keys reveal stale reads, and many keys lost writes. A skewed distribution has both.
-            Model::Register if rng.random_ratio(3, 4) => Keys::Zipf(rng.random_range(30..90)),
-            Model::Register | Model::ListAppend | Model::RwRegister => {
+            Readback::Key if rng.random_ratio(3, 4) => Keys::Zipf(rng.random_range(30..90)),
+            Readback::Key | Readback::Transaction if workload.has_multiple_keys() => {
                 Keys::Uniform(rng.random_range(6..16))
             }
             // One set or log would be on one shard.
-            Model::Set | Model::Log | Model::Queue if is_sharded(&self.subject.base, servers) => {
+            Readback::Collection | Readback::Drain if is_sharded(&self.subject.base, servers) => {
                 Keys::Uniform(12)
             }
             _ => return None,

@@ -71,7 +71,7 @@ pub fn members(
             dir: &dir.display().to_string(),
             own: None,
             concurrency: 1,
-            workload: Model::Register,
+            workload: Model::default(),
             secret: &|_| None,
         };
         let fill = |arg: &String| {

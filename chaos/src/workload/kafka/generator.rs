@@ -4,7 +4,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
-use super::{Model, OpGenerator, OpKind, OpMix, Operation};
+use crate::workload::{Model, OpGenerator, OpKind, OpMix, Operation};
 
 const MAX_TXN_LENGTH: u32 = 4;
 /// A consumer gets another assignment before one in this many polls.

@@ -1,0 +1,38 @@
+//! The `counter` workload: `add` amounts to one number, and `read` their sum.
+
+use rand::RngExt;
+use serde_json::{Value as Json, json};
+
+use super::{
+    Argument, ExpectedResponse, Model, OpGenerator, OpKind, ProbeWrite, Readback, SearchProfile,
+    SmokeTest, WorkloadSpec,
+};
+
+pub(super) static COUNTER: WorkloadSpec = WorkloadSpec {
+    has_single_key: true,
+    argument: Argument {
+        draw: draw_amount,
+        is_valid: Json::is_i64,
+        expected: "an integer",
+    },
+    probe: Some(ProbeWrite::Increment),
+    smoke_test,
+    search: SearchProfile {
+        weight: 2,
+        plain_write: Some(OpKind::Add),
+    },
+    ..WorkloadSpec::new(
+        Model::Counter,
+        &[(OpKind::Read, 1), (OpKind::Add, 1)],
+        Readback::Sum,
+    )
+};
+
+fn draw_amount(generator: &mut OpGenerator) -> Json {
+    let amounts = generator.counter_deltas.clone();
+    generator.rng.random_range(amounts).into()
+}
+
+fn smoke_test() -> SmokeTest {
+    SmokeTest::of_two_writes(OpKind::Add, ExpectedResponse::Value(json!(3)))
+}

@@ -1,0 +1,28 @@
+//! The `log` workload: `append` unique elements, and `read` all of them in order.
+//!
+//! Reads are rare, because each returns the whole log.
+
+use serde_json::json;
+
+use super::{
+    ExpectedResponse, Model, OpKind, ProbeWrite, Readback, SearchProfile, SmokeTest, WorkloadSpec,
+};
+
+pub(super) static LOG: WorkloadSpec = WorkloadSpec {
+    probe: Some(ProbeWrite::Element(OpKind::Append)),
+    smoke_test,
+    // A log reveals every lost, repeated or reordered write.
+    search: SearchProfile {
+        weight: 12,
+        plain_write: Some(OpKind::Append),
+    },
+    ..WorkloadSpec::new(
+        Model::Log,
+        &[(OpKind::Read, 1), (OpKind::Append, 20)],
+        Readback::Collection,
+    )
+};
+
+fn smoke_test() -> SmokeTest {
+    SmokeTest::of_two_writes(OpKind::Append, ExpectedResponse::Value(json!([1, 2])))
+}
