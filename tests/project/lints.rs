@@ -308,10 +308,11 @@ fn every_property_test_is_seeded() {
 }
 
 /// The modules of `chaos` in layer order: each may use only earlier modules.
-const MODULES: [&str; 26] = [
+const MODULES: [&str; 27] = [
     "spec",
     "rss",
     "wilson",
+    "crash_report",
     "units",
     "workload",
     "name",

@@ -49,11 +49,11 @@ pub(crate) fn check_limits(
     let limits = [expected.p50, expected.p95, expected.p99, expected.max];
     let measured = latency(sorted).map(|all| [all.p50_us, all.p95_us, all.p99_us, all.max_us]);
     let mut results = Vec::new();
-    for (index, (property, limit)) in CheckSpec::timed_by(timing).zip(limits).enumerate() {
+    for (index, (check, limit)) in CheckSpec::timed_by(timing).zip(limits).enumerate() {
         let Some(limit_us) = limit.map(micros) else {
             continue;
         };
-        let mut findings = Findings::new(base, property);
+        let mut findings = Findings::new(base, check);
         let Some(measured_us) = measured.map(|measured| measured[index]) else {
             findings.undecided(NoTraffic, "nothing was acknowledged".to_string());
             results.push(findings.finish(0, String::new()));

@@ -4,8 +4,8 @@ use paxosctl_judge::workloads::Amount;
 use paxosctl_text::percent;
 
 use super::{CheckBase, Findings};
-use crate::saved::result::CheckResult;
 use crate::saved::result::ReasonCode::NoTraffic;
+use crate::saved::result::{CheckId, CheckResult};
 
 /// `first_unacked` describes the first unacknowledged request.
 pub(crate) fn check(
@@ -14,7 +14,7 @@ pub(crate) fn check(
     first_unacked: impl FnOnce() -> Option<String>,
 ) -> Option<CheckResult> {
     let required = base.plan.expect.acked?;
-    let mut findings = Findings::new(base, "acked");
+    let mut findings = Findings::new(base, CheckId::Acked);
     if sent == 0 {
         findings.undecided(NoTraffic, format!("nothing was {}", base.request_verb));
     } else if (acked as f64) < required * sent as f64 {

@@ -5,7 +5,7 @@
 
 use super::{CheckBase, FaultImpact, deviation, starvation};
 use crate::check::spec::Subject;
-use crate::saved::result::{CheckResult, Outcome, ReasonCode, RunResult, ViolationKind};
+use crate::saved::result::{CheckId, CheckResult, Outcome, ReasonCode, RunResult, ViolationKind};
 use crate::under_test::ExitStatus;
 
 /// A reason to distrust the result of one check.
@@ -105,7 +105,7 @@ fn after_deviation(base: &CheckBase, checks: &[CheckResult]) -> Vec<Doubt> {
     let later = checks.iter().filter(|check| {
         let is_safety = matches!(check.spec().subject, Subject::Data | Subject::Protocol);
         let is_always_a_bug = (is_safety && base.plan.system.description().is_none())
-            || (has_crash && check.property == "nodes-alive")
+            || (has_crash && check.id() == CheckId::NodesAlive)
             || check
                 .violations
                 .iter()

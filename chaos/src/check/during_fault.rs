@@ -4,7 +4,7 @@ use paxosctl_text::count;
 
 use super::{CheckBase, Findings};
 use crate::saved::history::{Injection, IntervalIndex};
-use crate::saved::result::{CheckResult, ReasonCode, Violation};
+use crate::saved::result::{CheckId, CheckResult, ReasonCode, Violation};
 
 /// Calls `happened` for every request made while one of the `faults` faults was certainly in force, to see whether a
 /// forbidden outcome occurred before the heal began. Requests already in flight when the fault took effect are exempt.
@@ -13,7 +13,7 @@ use crate::saved::result::{CheckResult, ReasonCode, Violation};
 /// `predicate` says what happened to the violating requests. `invoked_us` holds the invocation times; the callbacks receive indexes into it.
 pub(crate) fn check<T>(
     base: &CheckBase,
-    (property, predicate): (&'static str, &str),
+    (check, predicate): (CheckId, &str),
     faults: &[String],
     invoked_us: &[u64],
     happened: impl Fn(usize, u64) -> Option<T>,
@@ -22,7 +22,7 @@ pub(crate) fn check<T>(
     if faults.is_empty() {
         return None;
     }
-    let mut findings = Findings::new(base, property);
+    let mut findings = Findings::new(base, check);
     let mut tried = 0;
     let requests = IntervalIndex::new(Vec::from_iter(0..invoked_us.len()), |&index| {
         (invoked_us[index], invoked_us[index])

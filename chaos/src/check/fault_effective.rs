@@ -22,7 +22,7 @@ use super::fault_impact::{
 use super::{CheckBase, FaultImpact, Findings, deviation};
 use crate::plan::{Fault, Plan, Traffic, TrafficAction, TriggerEvent};
 use crate::saved::history::Injection;
-use crate::saved::result::{CheckResult, ReasonCode};
+use crate::saved::result::{CheckId, CheckResult, ReasonCode};
 
 /// Among this many generated link faults, at least one is expected to hit a message.
 const MIN_LINK_FAULTS_FOR_HIT: u64 = 4;
@@ -163,7 +163,7 @@ pub(super) fn has_misdirected_fault(base: &CheckBase, impact: &dyn FaultImpact) 
 }
 
 pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
-    let mut findings = Findings::new(base, "faults-bit");
+    let mut findings = Findings::new(base, CheckId::FaultsBit);
     let (mut planned, mut on_idle_links) = (0, 0);
     // Per `random` block: the number of generated faults, and the reason for each that had no effect.
     let mut generated: BTreeMap<&str, (u64, Vec<String>)> = BTreeMap::new();

@@ -7,7 +7,7 @@ use paxosctl_judge::workloads::{self, Amount};
 use super::CheckBase;
 use super::extent::{Extent, faults_between};
 use super::starvation;
-use crate::saved::result::{CheckResult, Conclusion, Outcome, ReasonCode, Violation};
+use crate::saved::result::{CheckId, CheckResult, Conclusion, Outcome, ReasonCode, Violation};
 
 /// Number of reasons that the evidence of an inconclusive check lists.
 const MAX_UNDECIDED: usize = 3;
@@ -26,15 +26,19 @@ pub(crate) struct Findings<'c> {
 }
 
 impl<'c> Findings<'c> {
-    pub fn new(base: &'c CheckBase<'c>, property: &'static str) -> Findings<'c> {
+    pub fn new(base: &'c CheckBase<'c>, check: CheckId) -> Findings<'c> {
         Findings {
             base,
-            inner: workloads::Findings::new(property),
+            inner: workloads::Findings::new(check.name()),
             extent: Extent::new(&base.injections),
             amount: None,
             reason: None,
             plan_line: None,
         }
+    }
+
+    pub fn id(&self) -> CheckId {
+        CheckId::named(self.inner.property)
     }
 
     /// Adds a violation. `describe` is called even if the violation is only counted, for its time and servers.

@@ -5,7 +5,7 @@ use paxosctl_text::{count, sanitize};
 use super::crash_excerpt::excerpt;
 use super::{CheckBase, Findings};
 use crate::saved::record::ProcessCrash;
-use crate::saved::result::{CheckResult, ReasonCode, Violation, ViolationKind};
+use crate::saved::result::{CheckId, CheckResult, ReasonCode, Violation, ViolationKind};
 use crate::under_test::ExitStatus;
 
 /// The longest time between the crash of a child and the exit that reports it.
@@ -28,7 +28,7 @@ fn describe_crash(crash: &ProcessCrash) -> (u64, &String, &String, &Vec<String>,
 
 /// `processes` is the total number of processes in the run.
 pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
-    let mut findings = Findings::new(base, "nodes-alive");
+    let mut findings = Findings::new(base, CheckId::NodesAlive);
     let deaths = base.record.deaths.iter().map(|death| {
         let event = "exited unexpectedly".to_owned();
         (

@@ -14,7 +14,7 @@ use super::fault_impact::rules;
 use super::{CheckBase, Findings, Gap};
 use crate::plan::{Plan, probe};
 use crate::saved::history::{Injection, Phase, micros};
-use crate::saved::result::{CheckResult, FaultRow, OutageBounds, ReasonCode, Violation};
+use crate::saved::result::{CheckId, CheckResult, FaultRow, OutageBounds, ReasonCode, Violation};
 
 /// A plan's limit on outages.
 #[derive(Debug, Clone, Copy)]
@@ -36,11 +36,11 @@ impl Limit {
         (unavailable.into_iter()).chain(plan.expect.recovered_within.map(|it| limit(true, it)))
     }
 
-    pub fn check_name(self) -> &'static str {
+    pub fn check(self) -> CheckId {
         if self.is_for_recoveries {
-            "recovered"
+            CheckId::Recovered
         } else {
-            "unavailable"
+            CheckId::Unavailable
         }
     }
 }
@@ -113,7 +113,7 @@ struct Survey<'a> {
 }
 
 pub(crate) fn check(base: &CheckBase, limit: Limit, evidence: &Evidence) -> CheckResult {
-    let mut findings = Findings::new(base, limit.check_name());
+    let mut findings = Findings::new(base, limit.check());
     let (system, limit_us) = (&evidence.scopes[0], limit.length_us);
     if system.acks.is_empty() && system.waits.is_empty() {
         findings.undecided(

@@ -5,12 +5,13 @@
 
 use paxosctl_text::sanitize;
 
-use crate::check::spec::{CheckSpec, Subject};
+use crate::check::spec::{CheckId, CheckSpec, Subject, Timing};
 use crate::fault::FaultEffect;
 use crate::plan::{AckLatency, Expect, Fault, Plan, TrafficAction, probe, unsafe_action};
 
 /// Removes the expectations of all checks but this one, and their entries in `expect.violated`.
 pub fn retain_only(plan: &mut Plan, check: &str) {
+    let id = CheckId::named(check);
     let had_probe = probe::is_active(plan);
     let old = std::mem::take(&mut plan.expect);
     let is_kept =
@@ -24,21 +25,24 @@ pub fn retain_only(plan: &mut Plan, check: &str) {
     plan.expect = Expect {
         violated,
         // A limit beyond `settle` is no further demand.
-        converged_within: old
-            .converged_within
-            .filter(|it| *it > plan.settle || ["converged", "convergence"].contains(&check)),
-        error_rate: kept(old.error_rate, check == "error-rate"),
+        converged_within: old.converged_within.filter(|it| {
+            *it > plan.settle || matches!(id, CheckId::Converged | CheckId::Convergence)
+        }),
+        error_rate: kept(old.error_rate, id == CheckId::ErrorRate),
         growth: old.growth.for_check(check),
-        acked: kept(old.acked, check == "acked"),
-        unavailable_max: kept(old.unavailable_max, check == "unavailable"),
-        recovered_within: kept(old.recovered_within, check == "recovered"),
-        ack_latency: one_limit(old.ack_latency, check.strip_prefix("ack-latency-")),
-        stable_latency: one_limit(old.stable_latency, check.strip_prefix("stable-latency-")),
-        messages_per_op: kept(old.messages_per_op, check == "messages-per-op"),
-        no_ack_during: kept(old.no_ack_during, check == "no-ack-during"),
-        nothing_chosen_during: kept(old.nothing_chosen_during, check == "nothing-chosen-during"),
-        told_no_majority: kept(old.told_no_majority, check == "told-no-majority"),
-        rerouted: kept(old.rerouted, check == "rerouted"),
+        acked: kept(old.acked, id == CheckId::Acked),
+        unavailable_max: kept(old.unavailable_max, id == CheckId::Unavailable),
+        recovered_within: kept(old.recovered_within, id == CheckId::Recovered),
+        ack_latency: one_limit(old.ack_latency, Timing::AckLatency, id),
+        stable_latency: one_limit(old.stable_latency, Timing::StableLatency, id),
+        messages_per_op: kept(old.messages_per_op, id == CheckId::MessagesPerOp),
+        no_ack_during: kept(old.no_ack_during, id == CheckId::NoAckDuring),
+        nothing_chosen_during: kept(
+            old.nothing_chosen_during,
+            id == CheckId::NothingChosenDuring,
+        ),
+        told_no_majority: kept(old.told_no_majority, id == CheckId::ToldNoMajority),
+        rerouted: kept(old.rerouted, id == CheckId::Rerouted),
         ..old
     };
     // The probe's writes may be part of the failure.
@@ -47,13 +51,13 @@ pub fn retain_only(plan: &mut Plan, check: &str) {
     }
     for traffic in &mut plan.traffic {
         match &mut traffic.what {
-            TrafficAction::Do { sees, .. } if check != "sees" => *sees = None,
+            TrafficAction::Do { sees, .. } if id != CheckId::Sees => *sees = None,
             TrafficAction::Say {
                 seen_by,
                 within,
                 learned,
                 ..
-            } if !["seen-by", "learned"].contains(&check) => {
+            } if !matches!(id, CheckId::SeenBy | CheckId::Learned) => {
                 (*seen_by, *within, *learned) = Default::default();
             }
             _ => {}
@@ -65,12 +69,13 @@ fn kept<T: Default>(value: T, is_kept: bool) -> T {
     if is_kept { value } else { T::default() }
 }
 
-fn one_limit(limits: AckLatency, name: Option<&str>) -> AckLatency {
+fn one_limit(limits: AckLatency, timing: Timing, check: CheckId) -> AckLatency {
+    let index = CheckSpec::timed_by(timing).position(|percentile| percentile == check);
     AckLatency {
-        p50: kept(limits.p50, name == Some("p50")),
-        p95: kept(limits.p95, name == Some("p95")),
-        p99: kept(limits.p99, name == Some("p99")),
-        max: kept(limits.max, name == Some("max")),
+        p50: kept(limits.p50, index == Some(0)),
+        p95: kept(limits.p95, index == Some(1)),
+        p99: kept(limits.p99, index == Some(2)),
+        max: kept(limits.max, index == Some(3)),
     }
 }
 

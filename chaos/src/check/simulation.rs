@@ -14,7 +14,7 @@ use crate::check::spec::Timing;
 use crate::plan::Plan;
 use crate::saved::history::RunRecord;
 use crate::saved::result::ReasonCode::{ReplayDiverged, SimulationLimit};
-use crate::saved::result::{CheckResult, Conclusion, RunResult, Simulation};
+use crate::saved::result::{CheckId, CheckResult, Conclusion, RunResult, Simulation};
 
 impl RunResult {
     /// Adds the supervisor's findings, and recomputes the verdict.
@@ -50,8 +50,10 @@ impl RunResult {
                 Some(_) => Conclusion::Inconclusive(ReplayDiverged),
                 None => Conclusion::Holds,
             };
-            self.extend([CheckResult::new("replay", conclusion, replay.to_string())
-                .with_comparisons(simulation.calls)]);
+            self.extend([
+                CheckResult::new(CheckId::Replay, conclusion, replay.to_string())
+                    .with_comparisons(simulation.calls),
+            ]);
         }
         self.simulation = Some(simulation);
         decide_verdict(self, record, plan);

@@ -154,7 +154,8 @@ impl Starvation<'_> {
             self.base.plan.expect.ack_latency,
             self.result.traffic.latency?,
         );
-        let index = CheckSpec::timed_by(Timing::AckLatency).position(|known| known == name)?;
+        let index =
+            CheckSpec::timed_by(Timing::AckLatency).position(|known| known.name() == name)?;
         let limit = [limits.p50, limits.p95, limits.p99, limits.max][index]?;
         let measured_us = [
             measured.p50_us,

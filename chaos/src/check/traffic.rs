@@ -17,7 +17,7 @@ use paxosctl_text::{count, timestamp};
 use super::{CheckBase, Findings, Gap, OpenRequest, outages};
 use crate::fault::FaultEffect;
 use crate::saved::history::Injection;
-use crate::saved::result::{CheckResult, ReasonCode};
+use crate::saved::result::{CheckId, CheckResult, ReasonCode};
 
 /// A fault injected before this time counts as present from the start.
 pub(crate) const FROM_THE_START_US: u64 = 1_000_000;
@@ -30,7 +30,7 @@ pub(crate) fn check(
     cause: &str,
     ineffective: impl Iterator<Item = String>,
 ) -> CheckResult {
-    let mut findings = Findings::new(base, "traffic");
+    let mut findings = Findings::new(base, CheckId::Traffic);
     let acks = &base.gaps.acks;
     if acks.is_empty() {
         findings.undecided(

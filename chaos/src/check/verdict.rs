@@ -9,7 +9,8 @@ use crate::check::spec::{Overload, Tag};
 use crate::plan::{Expect, Plan};
 use crate::saved::history::{HistoryEnding, Phase, RunRecord};
 use crate::saved::result::{
-    CheckResult, Conclusion, InconclusiveCause, Outcome, Reason, ReasonCode, RunResult, Verdict,
+    CheckId, CheckResult, Conclusion, InconclusiveCause, Outcome, Reason, ReasonCode, RunResult,
+    Verdict,
 };
 
 /// The check that reports data outside the breakable disks.
@@ -57,7 +58,7 @@ impl RunResult {
 fn changed_history() -> CheckResult {
     let evidence = "history.jsonl was modified after the run: the other results may be due to that";
     let conclusion = Conclusion::Inconclusive(ReasonCode::HistoryModified);
-    CheckResult::new("history", conclusion, evidence.to_owned()).with_comparisons(1)
+    CheckResult::new(CheckId::History, conclusion, evidence.to_owned()).with_comparisons(1)
 }
 
 /// Sets the verdict. An interruption takes precedence, then any violation, and an inconclusive check never gives a

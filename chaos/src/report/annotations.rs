@@ -7,7 +7,7 @@ use paxosctl_judge::OrderBy;
 use super::text::{count, sanitize, truncate};
 use crate::check::spec::{CheckSpec, Timing};
 use crate::plan::Plan;
-use crate::saved::result::{CheckResult, Outcome, RunResult};
+use crate::saved::result::{CheckId, CheckResult, Outcome, RunResult};
 
 /// GitHub's limit on annotations of one kind per step.
 const MAX_ANNOTATIONS: usize = 10;
@@ -126,7 +126,7 @@ pub fn workflow_commands(marks: impl IntoIterator<Item = Annotation>) -> (Vec<St
 
 /// The plan line that a check refers to: the fault that had no effect, or the expectation.
 fn plan_line(check: &CheckResult, result: &RunResult, plan: &Plan) -> usize {
-    if check.property == "faults-bit" {
+    if check.id() == CheckId::FaultsBit {
         let mut is_effective = BTreeMap::new();
         for row in &result.faults {
             *is_effective.entry(&row.fault).or_insert(true) &= row.bit;

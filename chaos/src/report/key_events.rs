@@ -14,7 +14,9 @@ use super::table::{injection_label, targets};
 use super::text::{count, fit, grouped, sanitize, timestamp};
 use super::timeline::{Lane, Timeline};
 use crate::name::server_of;
-use crate::saved::result::{CheckResult, Damage, FaultRow, KeyEvent, KeyEventKind, RunResult};
+use crate::saved::result::{
+    CheckId, CheckResult, Damage, FaultRow, KeyEvent, KeyEventKind, RunResult,
+};
 
 /// The numbers of log lines, and of injections, leaders and exits each: in full, and in the short form.
 const LOG_LINES: (usize, usize) = (12, 6);
@@ -298,7 +300,7 @@ fn violation(check: &CheckResult, damage: &Damage) -> Vec<KeyEvent> {
             vec![at(at_us, "the affected writes are acknowledged")]
         }
         // The exit is an event already.
-        _ if check.property == "nodes-alive" => Vec::new(),
+        _ if check.id() == CheckId::NodesAlive => Vec::new(),
         (_, _, Some(first)) => {
             let text = first.message.lines().next().unwrap_or_default();
             Vec::from_iter(first.at_us.map(|at_us| at(at_us, text)))

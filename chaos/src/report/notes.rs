@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use super::text::{count, sanitize, time, timestamp};
 use crate::plan::shell_path;
-use crate::saved::result::{CheckResult, ErrorRow, ReasonCode, RunResult, Verdict, ViolationKind};
+use crate::saved::result::{
+    CheckId, CheckResult, ErrorRow, ReasonCode, RunResult, Verdict, ViolationKind,
+};
 use crate::under_test::ExecutionMode;
 
 /// A pass mentions a stall of this length. Ordinary failovers are shorter.
@@ -75,7 +77,7 @@ fn panics(result: &RunResult) -> Vec<String> {
             count(more, "further panic")
         ));
     }
-    if result.check("forbidden-events").is_none() {
+    if result.check(CheckId::ForbiddenEvents).is_none() {
         notes.push(
             "note: `forbid: [panic]` makes a panic or an uncaught exception a violation".to_owned(),
         );
@@ -111,7 +113,7 @@ fn uncompared_replicas(result: &RunResult) -> Option<String> {
         && is_replicated
         && !result.traffic.counts_commands
         && !result.faults.is_empty()
-        && result.check("converged").is_none())
+        && result.check(CheckId::Converged).is_none())
     .then(|| {
         "note: the replicas' states were not compared; that needs `digest` in the description"
             .to_owned()
@@ -149,7 +151,7 @@ fn unchecked_stall(result: &RunResult) -> Option<String> {
             timestamp(it.to_us)
         )
     });
-    let is_unchecked = result.servers > 0 && result.check("unavailable").is_none();
+    let is_unchecked = result.servers > 0 && result.check(CheckId::Unavailable).is_none();
     (result.verdict == Verdict::Pass && is_unchecked && length_us >= NOTABLE_STALL_US).then(|| {
         format!(
             "note: nothing was acknowledged for {} from {} on{last}, although a quorum was available; \
@@ -181,7 +183,7 @@ pub(super) fn shrink_command(result: &RunResult) -> Option<String> {
         && result.violated().next().is_some()
         && result.world != ExecutionMode::Simulation
         && result.explanation.is_none()
-        && result.check("power-cuts").is_none();
+        && result.check(CheckId::PowerCuts).is_none();
     let dir = result.run_dir.as_ref().filter(|_| is_shrinkable)?;
     Some(format!("paxosctl shrink {}", shell_path(dir)))
 }

@@ -8,10 +8,9 @@ use super::notes::notes;
 use super::phrases;
 use super::text::grouped;
 use crate::saved::history::operation_error::{self, ErrorKind};
-use crate::saved::result::{CheckResult, Loss, Outcome, Reason, RunResult, Verdict, Violation};
-
-/// The check that reports a modified history.
-const HISTORY: &str = "history";
+use crate::saved::result::{
+    CheckId, CheckResult, Loss, Outcome, Reason, RunResult, Verdict, Violation,
+};
 
 /// Number of violated checks that are explained; the rest are only named, with their counts.
 const MAX_EXPLAINED: usize = 3;
@@ -23,7 +22,7 @@ pub(super) fn summary(result: &RunResult, verbosity: Verbosity) -> Blocks {
         .iter()
         .filter(|check| check.outcome == Outcome::Inconclusive);
     let (history, others): (Vec<_>, Vec<_>) =
-        inconclusive.partition(|check| check.property == HISTORY);
+        inconclusive.partition(|check| check.id() == CheckId::History);
     let evidence = |check: &CheckResult| {
         format!(
             "{}: {}",
@@ -52,7 +51,7 @@ pub(super) fn summary(result: &RunResult, verbosity: Verbosity) -> Blocks {
     out.texts(0, malformed.iter().map(|error| (*error).to_owned()));
     // The programs that clock skew did not reach change no verdict, but qualify a pass and may explain a violation.
     let clock_gaps = result
-        .check("clock-skew")
+        .check(CheckId::ClockSkew)
         .filter(|check| check.outcome == Outcome::NotJudged);
     out.texts(
         0,

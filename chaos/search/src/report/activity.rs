@@ -9,7 +9,7 @@ use crate::explore::summary::activity::EventCoverage;
 use crate::explore::{SCREENING, mentions_protocol};
 use paxosctl_engine::report::table::{ReportTable, Tone};
 use paxosctl_engine::report::text::{count, grouped};
-use paxosctl_engine::saved::result::Verdict;
+use paxosctl_engine::saved::result::{CheckId, Verdict};
 
 use super::coverage::row;
 
@@ -77,9 +77,9 @@ impl Exploration {
                 .leader_changes
                 .map_or("unknown without a `leader` probe".to_owned(), grouped),
         ));
-        let comparison = ["converged", "convergence"]
+        let comparison = [CheckId::Converged, CheckId::Convergence]
             .iter()
-            .find_map(|it| self.checks.get(*it));
+            .find_map(|check| self.checks.get(check.name()));
         lines.push((
             "replicas' states",
             comparison.map_or(

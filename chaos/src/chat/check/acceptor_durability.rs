@@ -13,10 +13,10 @@ use super::acceptor_state::AcceptorState;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{Accepted, Recovery, ServerEventKind};
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "acceptances-kept");
+    let mut findings = Findings::new(context, CheckId::AcceptancesKept);
     let history = context.history;
     let mut restarts = 0;
     let mut retained = 0;

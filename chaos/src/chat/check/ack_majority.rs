@@ -19,10 +19,10 @@ use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{Ack, Message};
 use crate::saved::result::ReasonCode::LogsMissing;
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "ack-majority");
+    let mut findings = Findings::new(context, CheckId::AckMajority);
     let history = context.history;
     let acked: Vec<(&Message, Ack)> = history
         .messages

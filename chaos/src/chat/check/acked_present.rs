@@ -13,7 +13,7 @@ use super::damage::Marks;
 use super::findings::Findings;
 use crate::chat::history::{Ack, Message, Replica};
 use crate::saved::result::ReasonCode::LogsMissing;
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     check_marking(context, &mut Marks::default())
@@ -21,7 +21,7 @@ pub(crate) fn check(context: &ChatContext) -> CheckResult {
 
 /// As [`check`], and adds the lost messages to `marks`.
 pub(super) fn check_marking(context: &ChatContext, marks: &mut Marks) -> CheckResult {
-    let mut findings = Findings::new(context, "acked-present");
+    let mut findings = Findings::new(context, CheckId::AckedPresent);
     let history = context.history;
     let acked = history
         .messages

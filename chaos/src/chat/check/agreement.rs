@@ -8,11 +8,11 @@ use super::context::{ChatContext, value_text};
 use super::findings::Findings;
 use crate::chat::history::{HOLE, Replica};
 use crate::saved::history::ProcessState;
-use crate::saved::result::{CheckResult, HeldValue, ReasonCode, Violation};
+use crate::saved::result::{CheckId, CheckResult, HeldValue, ReasonCode, Violation};
 use crate::under_test::LogSource;
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "agreement");
+    let mut findings = Findings::new(context, CheckId::Agreement);
     let history = context.history;
     let mut readable = Vec::new();
     for replica in &history.replicas {

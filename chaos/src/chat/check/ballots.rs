@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::ServerEventKind;
-use crate::saved::result::CheckResult;
+use crate::saved::result::{CheckId, CheckResult};
 use paxosctl_node::ids::Ballot;
 use paxosctl_text::count;
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "ballots");
+    let mut findings = Findings::new(context, CheckId::Ballots);
     let history = context.history;
     let (mut events, mut comparisons) = (0, 0);
     // The first server that led in each ballot.

@@ -8,10 +8,10 @@ use paxosctl_text::count;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::ServerEventKind;
-use crate::saved::result::CheckResult;
+use crate::saved::result::{CheckId, CheckResult};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "chosen-index");
+    let mut findings = Findings::new(context, CheckId::ChosenIndex);
     let history = context.history;
     let mut records = 0;
     let (mut restarts, mut comparisons) = (0, 0);

@@ -6,10 +6,10 @@ use paxosctl_text::{count, timestamp};
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::saved::result::ReasonCode::LogsMissing;
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "chosen-majority");
+    let mut findings = Findings::new(context, CheckId::ChosenMajority);
     let history = context.history;
     if context.is_cut_short() {
         return findings.skipped("the history is truncated");

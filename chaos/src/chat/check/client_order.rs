@@ -5,10 +5,10 @@ use paxosctl_text::count;
 
 use super::context::ChatContext;
 use super::findings::Findings;
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "client-order");
+    let mut findings = Findings::new(context, CheckId::ClientOrder);
     let history = context.history;
     for &message in &history.repeated_says {
         let message = &history.messages[message as usize];

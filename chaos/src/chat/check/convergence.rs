@@ -10,10 +10,10 @@ use super::findings::Findings;
 use crate::chat::history::Replica;
 use crate::run::QUIET_PERIOD;
 use crate::saved::history::{Phase, ProcessState, micros};
-use crate::saved::result::{CheckResult, ReasonCode, Violation};
+use crate::saved::result::{CheckId, CheckResult, ReasonCode, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "convergence");
+    let mut findings = Findings::new(context, CheckId::Convergence);
     let history = context.history;
     let limit = context
         .plan

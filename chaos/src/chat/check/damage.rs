@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use super::context::ChatContext;
 use super::{acked_present, reads};
 use crate::chat::history::Message;
-use crate::saved::result::{OpDamage, RunResult};
+use crate::saved::result::{CheckId, OpDamage, RunResult};
 
 /// The lost messages and the stale reads of a run.
 #[derive(Default)]
@@ -21,9 +21,9 @@ impl Marks {
     pub(crate) fn new(context: &ChatContext, result: &RunResult) -> Marks {
         let mut marks = Marks::default();
         for check in result.violated() {
-            match check {
-                "acked-present" => acked_present::check_marking(context, &mut marks),
-                "reads" => reads::check_marking(context, &mut marks),
+            match CheckId::named(check) {
+                CheckId::AckedPresent => acked_present::check_marking(context, &mut marks),
+                CheckId::Reads => reads::check_marking(context, &mut marks),
                 _ => continue,
             };
         }

@@ -7,7 +7,9 @@ use paxosctl_node::ids::{Ballot, Slot};
 use paxosctl_text::{count, sanitize};
 
 use crate::chat::history::{ChatHistory, HOLE, ServerEventKind};
-use crate::saved::result::{CheckResult, Conclusion, Damage, HeldValue, Outcome, Violation};
+use crate::saved::result::{
+    CheckId, CheckResult, Conclusion, Damage, HeldValue, Outcome, Violation,
+};
 use crate::under_test::{LogSource, ReplicaLog};
 
 /// A server's log as read from its disk.
@@ -26,7 +28,7 @@ pub struct DiskLog {
 /// must hold the same values, and an unreadable log is a violation. If there are no logs, only the history was kept,
 /// and the check is skipped. A log that a fault destroyed is not compared.
 pub fn disks(history: &ChatHistory, logs: &[(ServerId, DiskLog)]) -> CheckResult {
-    let mut result = CheckResult::new("disks", Conclusion::Holds, String::new());
+    let mut result = CheckResult::new(CheckId::Disks, Conclusion::Holds, String::new());
     if logs.is_empty() {
         result.outcome = Outcome::NotJudged;
         result.evidence = "nodes/ is missing".to_string();

@@ -8,7 +8,7 @@ use paxosctl_text::{count, sanitize};
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::ServerEventKind;
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 use crate::under_test::Action;
 
 /// Writes that completed before the failure may still be reported, at up to this many distinct times.
@@ -16,7 +16,7 @@ const MAX_LATE_REPORTS: usize = 2;
 
 /// Returns `None` if no fatal disk fault was injected.
 pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
-    let mut findings = Findings::new(context, "failed-disk");
+    let mut findings = Findings::new(context, CheckId::FailedDisk);
     let history = context.history;
     let rules = history
         .actions

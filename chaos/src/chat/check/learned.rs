@@ -12,10 +12,10 @@ use super::plan_messages::planned_messages;
 use crate::chat::history::ServerRecord;
 use crate::plan::{Learned, TrafficAction};
 use crate::saved::history::micros;
-use crate::saved::result::{CheckResult, ReasonCode, Violation};
+use crate::saved::result::{CheckId, CheckResult, ReasonCode, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
-    let mut findings = Findings::new(context, "learned");
+    let mut findings = Findings::new(context, CheckId::Learned);
     let has_expectation = |what: &TrafficAction| matches!(what, TrafficAction::Say { learned, .. } if !learned.is_empty());
     if !context
         .plan

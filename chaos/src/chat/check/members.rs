@@ -12,14 +12,14 @@ use paxosctl_text::count;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{ConfigChange, ServerEventKind};
-use crate::saved::result::CheckResult;
+use crate::saved::result::{CheckId, CheckResult};
 
 /// A joining server must know everything that was chosen this long before it joins. It is polled twice in a fifth of
 /// this time; the rest allows for slow clocks and late messages.
 const CATCH_UP_SLACK_US: u64 = 2_000_000;
 
 pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
-    let mut findings = Findings::new(context, "members");
+    let mut findings = Findings::new(context, CheckId::Members);
     let history = context.history;
     // The first report of each membership version.
     let mut known: BTreeMap<u64, (&ConfigChange, u64, &str)> = BTreeMap::new();

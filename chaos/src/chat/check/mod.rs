@@ -69,7 +69,7 @@ use crate::check::{
 };
 use crate::plan::Plan;
 use crate::saved::history::HistoryEnding;
-use crate::saved::result::{CheckResult, RunResult};
+use crate::saved::result::{CheckId, CheckResult, RunResult};
 use paxosctl_judge::parallel::{available_threads, in_order};
 
 /// A check, which may produce no result or several.
@@ -107,9 +107,9 @@ const LIVENESS_CHECKS: [CheckFn; 12] = [
     |context| Vec::from_iter(seen_by::check(context)),
     |context| Vec::from_iter(learned::check(context)),
     |context| Vec::from_iter(check_acked_share(context)),
-    |context| check_outages(context, "unavailable"),
+    |context| check_outages(context, CheckId::Unavailable),
     |context| ack_latency::check(context, &context.latencies(), context.requests()),
-    |context| check_outages(context, "recovered"),
+    |context| check_outages(context, CheckId::Recovered),
     |context| Vec::from_iter(no_ack_during::check(context)),
     |context| Vec::from_iter(nothing_chosen_during::check(context)),
     |context| Vec::from_iter(told_no_majority::check(context)),
@@ -207,8 +207,8 @@ fn without_checks(context: &ChatContext) -> RunResult {
     }
 }
 
-fn check_outages(context: &ChatContext, name: &str) -> Vec<CheckResult> {
-    let limits = Limit::all(context.plan).filter(|limit| limit.check_name() == name);
+fn check_outages(context: &ChatContext, check: CheckId) -> Vec<CheckResult> {
+    let limits = Limit::all(context.plan).filter(|limit| limit.check() == check);
     limits
         .map(|limit| outages::check(context, limit, &outage_scopes::evidence(context, limit)))
         .collect()

@@ -4,7 +4,7 @@ use paxosctl_text::timestamp;
 
 use super::context::ChatContext;
 use crate::check::during_fault;
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let ack_before = |index: usize, to_us| {
@@ -14,7 +14,7 @@ pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let faults = &context.plan.expect.no_ack_during;
     during_fault::check(
         context,
-        ("no-ack-during", "were acknowledged during the fault"),
+        (CheckId::NoAckDuring, "were acknowledged during the fault"),
         faults,
         &context.send_times_us(),
         ack_before,

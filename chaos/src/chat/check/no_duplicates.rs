@@ -13,10 +13,10 @@ use super::findings::Findings;
 use super::plan_messages::scripted_nodes;
 use crate::chat::history::{ByClient, NO_MESSAGE};
 use crate::plan::TrafficAction;
-use crate::saved::result::CheckResult;
+use crate::saved::result::{CheckId, CheckResult};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "no-duplicates");
+    let mut findings = Findings::new(context, CheckId::NoDuplicates);
     let history = context.history;
     let mut comparisons = check_deliveries(context, &mut findings);
 

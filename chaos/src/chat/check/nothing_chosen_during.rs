@@ -5,7 +5,7 @@ use paxosctl_text::timestamp;
 
 use super::context::ChatContext;
 use crate::check::during_fault;
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     // Slot of a message in the log, and the time at which it was chosen.
@@ -18,7 +18,7 @@ pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let faults = &context.plan.expect.nothing_chosen_during;
     during_fault::check(
         context,
-        ("nothing-chosen-during", "were chosen during the fault"),
+        (CheckId::NothingChosenDuring, "were chosen during the fault"),
         faults,
         &context.send_times_us(),
         chosen_before,

@@ -4,12 +4,12 @@
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{HOLE, Message, ServerEventKind};
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 use paxosctl_node::value::Command;
 use paxosctl_text::{count, truncate};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "nothing-invented");
+    let mut findings = Findings::new(context, CheckId::NothingInvented);
     let history = context.history;
     let chosen_times = first_chosen_times(context);
     let mut checked = vec![false; history.values.len()];

@@ -5,10 +5,10 @@ use paxosctl_text::count;
 
 use super::context::ChatContext;
 use super::findings::Findings;
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "one-value");
+    let mut findings = Findings::new(context, CheckId::OneValue);
     let history = context.history;
     let acceptances = &context.acceptances;
     if !acceptances.any() {

@@ -5,12 +5,12 @@ use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{PageRead, Session};
 use crate::saved::result::ReasonCode::LogsMissing;
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 use paxosctl_node::event::page_digest;
 use paxosctl_text::{count, truncate};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "pages");
+    let mut findings = Findings::new(context, CheckId::Pages);
     let history = context.history;
     let pages: u64 = history.sessions.iter().map(|s| s.pages.len() as u64).sum();
     if pages == 0 {

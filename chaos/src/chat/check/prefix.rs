@@ -10,10 +10,10 @@ use crate::chat::history::{AppliedMessage, Delivery, Session};
 use crate::plan::TrafficAction;
 use crate::saved::history::HistoryEnding;
 use crate::saved::result::ReasonCode::{LogsMissing, StillConverging};
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "prefix");
+    let mut findings = Findings::new(context, CheckId::Prefix);
     let history = context.history;
     let chat = history.chat();
     // Without any log, only the gaplessness of the indexes can be checked.

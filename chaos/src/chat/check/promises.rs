@@ -8,10 +8,10 @@ use paxosctl_text::count;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{ChatHistory, ServerEventKind};
-use crate::saved::result::CheckResult;
+use crate::saved::result::{CheckId, CheckResult};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "promises");
+    let mut findings = Findings::new(context, CheckId::Promises);
     let history = context.history;
     if context.is_cut_short() {
         return findings.skipped("the history is truncated");

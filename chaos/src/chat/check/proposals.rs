@@ -13,7 +13,7 @@ use super::acceptor_state::AcceptorState;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{Accepted, ServerEventKind};
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 /// Constraints on the values that a ballot may propose.
 struct BallotConstraint {
@@ -26,7 +26,7 @@ struct BallotConstraint {
 }
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "proposals");
+    let mut findings = Findings::new(context, CheckId::Proposals);
     let history = context.history;
     if context.is_cut_short() {
         return findings.skipped("the history is truncated");

@@ -6,7 +6,7 @@ use paxosctl_text::{count, timestamp, truncate};
 use super::context::ChatContext;
 use super::damage::Marks;
 use super::findings::Findings;
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 /// An observation that the chat had at least this length.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,7 +29,7 @@ pub(crate) fn check(context: &ChatContext) -> CheckResult {
 
 /// As [`check`], and adds the violating reads to `marks`.
 pub(super) fn check_marking(context: &ChatContext, marks: &mut Marks) -> CheckResult {
-    let mut findings = Findings::new(context, "reads");
+    let mut findings = Findings::new(context, CheckId::Reads);
     let history = context.history;
     let reads: u64 = history.sessions.iter().map(|s| s.reads.len() as u64).sum();
     if reads == 0 {

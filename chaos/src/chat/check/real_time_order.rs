@@ -6,10 +6,10 @@ use paxosctl_text::count;
 
 use super::context::ChatContext;
 use super::findings::Findings;
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "real-time-order");
+    let mut findings = Findings::new(context, CheckId::RealTimeOrder);
     let history = context.history;
     // The messages in the log by send time, and the acknowledged ones by acknowledgement time.
     let mut sent: Vec<u32> = (0..history.messages.len() as u32)

@@ -4,14 +4,14 @@ use paxosctl_text::truncate;
 
 use super::context::ChatContext;
 use super::findings::Findings;
-use crate::saved::result::CheckResult;
+use crate::saved::result::{CheckId, CheckResult};
 
 pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let clients = &context.plan.expect.rerouted;
     if clients.is_empty() {
         return None;
     }
-    let mut findings = Findings::new(context, "rerouted");
+    let mut findings = Findings::new(context, CheckId::Rerouted);
     for client in clients {
         let mut lost = false;
         let mut joined = false;

@@ -8,10 +8,10 @@ use super::findings::Findings;
 use super::plan_messages::planned_messages;
 use crate::plan::TrafficAction;
 use crate::saved::history::micros;
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
-    let mut findings = Findings::new(context, "seen-by");
+    let mut findings = Findings::new(context, CheckId::SeenBy);
     let history = context.history;
     let has_expectation = |action: &TrafficAction| matches!(action, TrafficAction::Say { seen_by, .. } if !seen_by.is_empty());
     if !context

@@ -12,7 +12,7 @@ use paxosctl_text::{count, truncate};
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::Session;
-use crate::saved::result::{CheckResult, Violation};
+use crate::saved::result::{CheckId, CheckResult, Violation};
 
 /// A client's action or observation. At equal times actions sort first, so an observation constrains only later
 /// actions.
@@ -28,7 +28,7 @@ enum SessionStep {
 }
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "sessions");
+    let mut findings = Findings::new(context, CheckId::Sessions);
     let history = context.history;
     let mut clients: BTreeMap<(u32, u32), Vec<&Session>> = BTreeMap::new();
     for (position, session) in history.sessions.iter().enumerate() {

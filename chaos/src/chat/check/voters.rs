@@ -7,7 +7,7 @@ use paxosctl_text::count;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::ServerEventKind;
-use crate::saved::result::{CheckResult, ReasonCode, Violation};
+use crate::saved::result::{CheckId, CheckResult, ReasonCode, Violation};
 
 /// Voting state of a server's current disk.
 #[derive(Clone, Copy)]
@@ -18,7 +18,7 @@ struct VoterState {
 }
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
-    let mut findings = Findings::new(context, "voters");
+    let mut findings = Findings::new(context, CheckId::Voters);
     let history = context.history;
     let (mut runs, mut comparisons) = (0, 0);
     let mut all_wiped = false;

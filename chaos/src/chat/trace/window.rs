@@ -8,7 +8,7 @@ use paxosctl_node::event::Event;
 use super::{MessageOutcome, TraceEvent, TraceStep};
 use crate::check::spec::{CheckSpec, Subject};
 use crate::saved::history::message_text::is_delivery;
-use crate::saved::result::{RunResult, Violation};
+use crate::saved::result::{CheckId, RunResult, Violation};
 
 /// Steps that are shown before the violation, and after it.
 const STEPS_BEFORE: usize = 90;
@@ -88,7 +88,7 @@ pub fn sequence_of_messages(steps: &[TraceStep], result: &RunResult) -> Option<S
     // A write is lost soon after its acknowledgement, long before the final read that misses it.
     let operations = violation.operations.iter();
     let operations: Vec<_> = operations
-        .filter(|one| violation.property != "lost" || one.nearness == 0)
+        .filter(|one| violation.check() != CheckId::Lost || one.nearness == 0)
         .collect();
     let first_us = operations.iter().map(|one| one.called_us).min();
     let last_us = operations.iter().filter_map(|one| one.returned_us).max();
@@ -198,7 +198,8 @@ fn is_relevant(step: &TraceStep, violation: &Violation) -> bool {
             let of_servers = is_server(from) && is_server(to);
             // Deliveries to listeners have no influence on what is chosen.
             let is_chat = is_delivery(message);
-            let of_chat = violation.property == "prefix" || violation.property == "pages";
+            let of_chat =
+                violation.check() == CheckId::Prefix || violation.check() == CheckId::Pages;
             !*quiet && is_theirs && (of_servers || with_clients) && (!is_chat || of_chat)
         }
         TraceEvent::Event { event, .. } => match event {
@@ -207,7 +208,7 @@ fn is_relevant(step: &TraceStep, violation: &Violation) -> bool {
             | Event::ReadAsked { .. }
             | Event::ReadDone { .. } => with_clients,
             Event::Delivered { .. } | Event::Page { .. } => {
-                violation.property == "prefix" || violation.property == "pages"
+                violation.check() == CheckId::Prefix || violation.check() == CheckId::Pages
             }
             Event::Started { .. }
             | Event::Recovered { .. }

@@ -1,13 +1,16 @@
-//! Declares each check once. Plans, verdicts, searches and reports classify a check only through its [`CheckSpec`].
+//! Declares each check once. Plans, verdicts, searches and reports identify a check by its [`CheckId`], and classify it by its
+//! [`CheckSpec`].
 
 mod reasons;
 mod table;
 
 pub(crate) use reasons::Overload;
 pub use reasons::ReasonCode;
+pub use table::CheckId;
 
 #[derive(Debug)]
 pub struct CheckSpec {
+    pub id: CheckId,
     /// The name in plans and JSON.
     pub name: &'static str,
     /// The property that holds if the check passes.
@@ -110,19 +113,30 @@ pub enum Tag {
     Precondition,
     /// A harsher plan can violate it on a correct system, as is true of every expectation.
     PlanSensitive,
+    /// It examines the disks after the run, and not the history.
+    AfterRun,
+}
+
+impl CheckId {
+    pub fn spec(self) -> &'static CheckSpec {
+        table::CHECKS.get(self as usize).unwrap_or(&table::COMMAND)
+    }
+
+    /// The name in plans and JSON.
+    pub fn name(self) -> &'static str {
+        self.spec().name
+    }
+}
+
+impl AsRef<str> for CheckId {
+    fn as_ref(&self) -> &str {
+        self.name()
+    }
 }
 
 impl CheckSpec {
     pub fn named(name: &str) -> &'static CheckSpec {
-        CheckSpec::find(name).unwrap_or(&table::COMMAND)
-    }
-
-    fn find(name: &str) -> Option<&'static CheckSpec> {
-        table::CHECKS.iter().find(|spec| spec.name == name)
-    }
-
-    const fn with(self, tags: &'static [Tag]) -> CheckSpec {
-        CheckSpec { tags, ..self }
+        CheckId::named(name).spec()
     }
 
     /// The names that `expect.violated` accepts for the chat, or for any other system.
@@ -138,15 +152,15 @@ impl CheckSpec {
         specs.map(|spec| spec.name).collect()
     }
 
-    /// The names of the checks with this timing. Latencies are in the order p50, p95, p99, max.
-    pub fn timed_by(timing: Timing) -> impl Iterator<Item = &'static str> {
+    /// The checks with this timing. Latencies are in the order p50, p95, p99, max.
+    pub fn timed_by(timing: Timing) -> impl Iterator<Item = CheckId> {
         let specs = table::CHECKS.iter().filter(move |it| it.timing == timing);
-        specs.map(|spec| spec.name)
+        specs.map(|spec| spec.id)
     }
 
     /// Whether the check is one of the description's commands.
     pub fn is_of_command(&self) -> bool {
-        self.timing == Timing::Retries
+        self.id == CheckId::Command
     }
 
     pub fn has(&self, tag: Tag) -> bool {
@@ -172,7 +186,8 @@ impl CheckSpec {
 
 /// The readable title of a check: `faults took effect` for `faults-bit`. `None` for an unknown name.
 pub fn check_title(check: &str) -> Option<&'static str> {
-    CheckSpec::find(check).map(|spec| spec.title)
+    let spec = CheckSpec::named(check);
+    (!spec.is_of_command()).then_some(spec.title)
 }
 
 /// `faults-bit (faults took effect)`
@@ -231,7 +246,13 @@ mod tests {
     fn checks_in(file: &PathBuf) -> Vec<String> {
         let text = fs::read_to_string(file).expect("a source file");
         let checks = text.split("Findings::new(").skip(1);
-        let names = checks.filter_map(|rest| rest.split_once(')')?.0.split('"').nth(1));
+        let arguments = checks.filter_map(|rest| Some(rest.split_once(')')?.0));
+        let names = arguments.filter_map(|text| match text.split_once("CheckId::") {
+            Some((_, id)) => (table::CHECKS.iter())
+                .find(|spec| format!("{:?}", spec.id) == id)
+                .map(|spec| spec.name),
+            None => text.split('"').nth(1),
+        });
         let names = names.filter(|name| !name.is_empty());
         names.map(str::to_owned).collect()
     }

@@ -11,7 +11,8 @@ use super::context::Context;
 use crate::check::Findings;
 use crate::saved::record::{AssertionRecord, Fact, UnreadAssertions};
 use crate::saved::result::{
-    AssertionKind, AssertionRow, AssertionStatus, CheckResult, ReasonCode, Violation, ViolationKind,
+    AssertionKind, AssertionRow, AssertionStatus, CheckId, CheckResult, ReasonCode, Violation,
+    ViolationKind,
 };
 
 /// Each record with the time at which it was read.
@@ -53,7 +54,7 @@ pub(super) fn check(context: &Context, rows: &[AssertionRow]) -> Option<CheckRes
     if rows.is_empty() && unread.is_empty() {
         return None;
     }
-    let mut findings = Findings::new(context, "assertions");
+    let mut findings = Findings::new(context, CheckId::Assertions);
     for UnreadAssertions { node, reason } in unread {
         findings.undecided(
             ReasonCode::AssertionsUnread,

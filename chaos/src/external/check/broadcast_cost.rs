@@ -9,7 +9,7 @@ use crate::check::ack_latency::{check_limits, latency};
 use crate::check::spec::Timing;
 use crate::plan::AckLatency;
 use crate::saved::result::ReasonCode::{EndedEarly, NoTraffic};
-use crate::saved::result::{CheckResult, Stable};
+use crate::saved::result::{CheckId, CheckResult, Stable};
 
 pub(super) fn check(context: &Context) -> Vec<CheckResult> {
     let wanted = context.plan.expect.stable_latency;
@@ -40,7 +40,7 @@ fn measure(context: &Context) -> Option<workloads::Stable> {
 
 fn check_messages(context: &Context) -> Option<CheckResult> {
     let limit = context.plan.expect.messages_per_op?;
-    let mut findings = Findings::new(context, "messages-per-op");
+    let mut findings = Findings::new(context, CheckId::MessagesPerOp);
     let operations = context.history.asked.operations.iter();
     let operations = operations
         .filter(|op| !context.workload.is_final(op))

@@ -11,7 +11,7 @@ use paxosctl_text::sanitize;
 use super::context::Context;
 use crate::saved::history::{Injection, IntervalIndex};
 use crate::saved::record::{ClockGaps, Fact};
-use crate::saved::result::{CheckResult, Conclusion, FaultRow, Outcome, ReasonCode};
+use crate::saved::result::{CheckId, CheckResult, Conclusion, FaultRow, Outcome, ReasonCode};
 use crate::under_test::NodeChange;
 
 const PLAIN_DISK: &str = "file timestamps keep the true time on a plain disk; with `disk: breakable` they follow the \
@@ -70,7 +70,7 @@ pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckRe
         true => Conclusion::Skipped,
         false => Conclusion::Inconclusive(ReasonCode::SkewMissed),
     };
-    let check = CheckResult::new("clock-skew", conclusion, sentences.join("; "));
+    let check = CheckResult::new(CheckId::ClockSkew, conclusion, sentences.join("; "));
     Some(check.with_comparisons(missed.len() as u64))
 }
 

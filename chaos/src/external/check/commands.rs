@@ -8,12 +8,10 @@ use super::error_rate::MAX_CHARS;
 use crate::check::{Doubt, Findings, traffic};
 use crate::saved::history::{HistoryEnding, micros};
 use crate::saved::record::{CommandFailure, CommandSummary, CommandTally, Fact, FailureKind};
-use crate::saved::result::{CheckResult, Outcome, ReasonCode, Violation};
+use crate::saved::result::{CheckId, CheckResult, Outcome, ReasonCode, Violation};
 use crate::system::CommandRole;
 use crate::workload::Model;
 
-/// The name that a command's findings have until they get the command's own.
-const UNNAMED: &str = "command";
 /// A load command that has succeeded this often can be repeated. One success may have used up its input.
 const MIN_REPEATS: u64 = 2;
 
@@ -55,7 +53,7 @@ fn check(context: &Context, tally: &CommandTally) -> CheckResult {
         _ => None,
     }));
     let of_kind = |kind| failures.iter().filter(move |(_, own)| own.kind == kind);
-    let mut findings = Findings::new(context, UNNAMED);
+    let mut findings = Findings::new(context, CheckId::Command);
     for &(at_us, failure) in of_kind(FailureKind::Violation) {
         // A check examines what any earlier fault has left.
         findings.violate_during((at_us, None), (0, at_us), || Violation {
@@ -191,7 +189,7 @@ pub(super) fn traffic(
     context: &Context,
     of_operations: impl FnOnce() -> CheckResult,
 ) -> CheckResult {
-    let mut findings = Findings::new(context, "traffic");
+    let mut findings = Findings::new(context, CheckId::Traffic);
     let shortfall = summary(context).and_then(|summary| shortfall(context, summary));
     match shortfall {
         Some((code, text)) => findings.undecided(code, text),
@@ -276,7 +274,7 @@ fn shortfall(context: &Context, summary: &CommandSummary) -> Option<(ReasonCode,
 pub(super) fn doubt(checks: &[CheckResult]) -> Option<Doubt> {
     let decides = |check: &CheckResult| {
         check.outcome == Outcome::Holds
-            && (check.spec().is_of_command() || check.property == "assertions")
+            && (check.spec().is_of_command() || check.id() == CheckId::Assertions)
     };
     let text = "no check command and no assertion decided anything about the load".to_owned();
     (!checks.iter().any(decides)).then(|| Doubt::blocking(ReasonCode::NoChecks, "traffic", text))

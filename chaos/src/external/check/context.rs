@@ -13,7 +13,7 @@ use crate::plan::{Plan, probe};
 use crate::run::restores;
 use crate::saved::history::Connectivity;
 use crate::saved::result::{
-    self, CheckResult, InconclusiveCause, OpDamage, OperationRow, ReasonCode, Violation,
+    self, CheckId, CheckResult, InconclusiveCause, OpDamage, OperationRow, ReasonCode, Violation,
 };
 use crate::system::{Claim, Description};
 use crate::workload::Model;
@@ -83,11 +83,11 @@ impl<'a> Context<'a> {
 
     /// The skipped check, if the plan expects only other violations. A check that is newer than its workload must not change
     /// the result of such a plan.
-    pub(super) fn omitted(&self, name: &'static str) -> Option<CheckResult> {
+    pub(super) fn omitted(&self, check: CheckId) -> Option<CheckResult> {
         self.plan
             .expect
-            .omits(name)
-            .then(|| check::Findings::new(self, name).skipped("the plan expects other violations"))
+            .omits(check.name())
+            .then(|| check::Findings::new(self, check).skipped("the plan expects other violations"))
     }
 
     /// The restores that may have undone writes.
@@ -104,7 +104,7 @@ impl<'a> Context<'a> {
     /// Converts a workload checker's result, adding information from the run and its plan.
     pub(super) fn to_check(&self, checked: Checked) -> CheckResult {
         let comparisons = checked.comparisons();
-        let mut findings = check::Findings::new(self, checked.property);
+        let mut findings = check::Findings::new(self, CheckId::named(checked.property));
         if let Some(impact) = checked.impact() {
             self.record_impact(impact, &mut findings);
         }
@@ -135,13 +135,15 @@ impl<'a> Context<'a> {
     /// The reason that applies if a workload checker is undecided. The library gives only text, so the reason follows from the check and its counts.
     fn undecided_reason(&self, checked: &Checked) -> ReasonCode {
         let is_collection = matches!(self.plan.workload, Model::Set | Model::Log);
-        match checked.property {
+        match CheckId::named(checked.property) {
             _ if checked.lacks_final_reads() => ReasonCode::FinalReads,
             // A key whose final read failed, or a queue that was not drained.
-            "lost" if !is_collection && self.claim != Claim::AtLeastOnce => ReasonCode::FinalReads,
-            "poll-skip" | "aborted-read" => ReasonCode::NothingCompared,
+            CheckId::Lost if !is_collection && self.claim != Claim::AtLeastOnce => {
+                ReasonCode::FinalReads
+            }
+            CheckId::PollSkip | CheckId::AbortedRead => ReasonCode::NothingCompared,
             _ if checked.comparisons() == 0 => ReasonCode::NothingCompared,
-            "linearizable" | "sequential" => ReasonCode::SearchLimit,
+            CheckId::Linearizable | CheckId::Sequential => ReasonCode::SearchLimit,
             _ => ReasonCode::AmbiguousHistory,
         }
     }
@@ -282,7 +284,7 @@ impl Claim {
         let claim = Claim::for_plan(plan);
         match claim {
             Claim::Linearizable if plan.workload == Model::Watch => {
-                plan.expect.omits("linearizable")
+                plan.expect.omits(CheckId::Linearizable.name())
             }
             // The checks of these workloads allow stale reads under every claim.
             Claim::Linearizable => {

@@ -12,11 +12,11 @@ use super::error_rate::MAX_CHARS;
 use crate::check::{Doubt, Findings};
 use crate::plan::probe;
 use crate::saved::history::{HEAL, Phase, ProcessState, micros};
-use crate::saved::result::{CheckResult, ReasonCode, Violation};
+use crate::saved::result::{CheckId, CheckResult, ReasonCode, Violation};
 use crate::under_test::Action;
 
 pub(super) fn check(context: &Context) -> CheckResult {
-    let mut findings = Findings::new(context, "settled");
+    let mut findings = Findings::new(context, CheckId::Settled);
     let history = context.history;
     let expect = &context.plan.expect;
     let limit_us = micros(expect.converged_within.unwrap_or(context.plan.settle));

@@ -6,9 +6,9 @@ use paxosctl_judge::workloads::{Impact, NEVER, OpKind, Operation};
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::check::spec::{CheckSpec, Tag};
+use crate::check::spec::Tag;
 use crate::saved::history::Phase;
-use crate::saved::result::{OpDamage, Outcome, RunResult};
+use crate::saved::result::{CheckId, OpDamage, Outcome, RunResult};
 use crate::workload::Model;
 
 impl Context<'_> {
@@ -16,7 +16,7 @@ impl Context<'_> {
     pub(super) fn record_impact(&self, impact: &Impact, findings: &mut Findings) {
         let operation = |index: u32| self.workload.operation(index);
         let affected = || impact.affected.iter().map(|&index| operation(index));
-        let spec = CheckSpec::named(findings.property);
+        let spec = findings.id().spec();
         let is_loss = spec.has(Tag::Loss);
         let is_write = |op: &Operation| !matches!(op.function, OpKind::Read | OpKind::Generate);
         let are_writes = (is_loss || spec.has(Tag::Duplicate)) && affected().all(is_write);
@@ -39,7 +39,7 @@ impl Context<'_> {
         }
         // The search of a register stops at the first response that cannot be linearized. The related operations are only its context.
         let is_search =
-            findings.property == "linearizable" && self.plan.workload == Model::Register;
+            findings.id() == CheckId::Linearizable && self.plan.workload == Model::Register;
         let final_us = self
             .history
             .course
@@ -97,7 +97,7 @@ impl Context<'_> {
             }
         }
         // Of two final reads that disagree, either may be right.
-        if self.history.asked.origin.is_none() && findings.property != "agreement" {
+        if self.history.asked.origin.is_none() && findings.id() != CheckId::Agreement {
             let wrong = match are_writes {
                 // A lost or duplicated write shows in the last of its related operations.
                 true => Vec::from_iter(

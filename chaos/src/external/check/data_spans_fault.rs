@@ -19,7 +19,7 @@ pub(super) fn require_spanning_data(context: &Context, mut found: CheckResult) -
     if found.outcome != Outcome::Holds {
         return found;
     }
-    let mut findings = Findings::new(context, "");
+    let mut findings = Findings::new(context, found.id());
     let witnessed = WitnessedSpans::new(&context.workload);
     // The faults between a backup and its restore are covered by the evidence that the restore needs.
     let restores = context.restores();

@@ -11,7 +11,7 @@ use crate::check::Findings;
 use crate::check::spec::Tag;
 use crate::saved::history::{Phase, micros};
 use crate::saved::record::{CpuWait, Digests, ShardDigests};
-use crate::saved::result::{CheckResult, Outcome, ReasonCode, Violation};
+use crate::saved::result::{CheckId, CheckResult, Outcome, ReasonCode, Violation};
 use crate::workload::{Model, Workload};
 
 const COUNT_HINT: &str = "to state how many must, begin the digest with `replicas=N `";
@@ -28,8 +28,8 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
         .operator
         .digest
         .as_ref()?;
-    let mut findings = Findings::new(context, "converged");
-    if let Some(skipped) = context.omitted("converged") {
+    let mut findings = Findings::new(context, CheckId::Converged);
+    if let Some(skipped) = context.omitted(CheckId::Converged) {
         return Some(skipped);
     }
     let Some(digests) = &context.history.circumstances.digests else {
@@ -221,7 +221,7 @@ pub(super) fn mention_divergence(context: &Context, checks: &mut [CheckResult]) 
     if !checks.iter().any(is_stale) {
         return;
     }
-    let converged = checks.iter().find(|check| check.property == "converged");
+    let converged = checks.iter().find(|check| check.id() == CheckId::Converged);
     let note = match converged.map(|check| check.outcome) {
         Some(Outcome::Violated) => "; the replicas differ permanently: see `converged`",
         Some(Outcome::Holds) => return,
@@ -245,5 +245,5 @@ fn final_reads_disagree(context: &Context) -> bool {
     let found = workloads::judge(&weak, &Workload::Planned(model));
     found
         .iter()
-        .any(|it| it.property == "agreement" && !it.violations.is_empty())
+        .any(|it| CheckId::named(it.property) == CheckId::Agreement && !it.violations.is_empty())
 }

@@ -9,7 +9,7 @@ use super::context::Context;
 use super::error_rate::is_error;
 use crate::check::Findings;
 use crate::saved::history::{Phase, micros};
-use crate::saved::result::{CheckResult, ReasonCode};
+use crate::saved::result::{CheckId, CheckResult, ReasonCode};
 
 /// The plan's operations that were invoked in one period.
 struct Sample {
@@ -66,7 +66,7 @@ impl Sample {
 
 pub(super) fn check(context: &Context) -> Option<CheckResult> {
     let limit = context.plan.expect.error_rate?;
-    let mut findings = Findings::new(context, "error-rate");
+    let mut findings = Findings::new(context, CheckId::ErrorRate);
     let sample = Sample::after_recovery(context);
     if sample.operations == 0 {
         let text = format!(

@@ -7,7 +7,7 @@ use paxosctl_text::sanitize;
 use super::context::Context;
 use crate::plan::Requirement;
 use crate::saved::record::{Fact, Record};
-use crate::saved::result::{CheckResult, Conclusion, ReasonCode, RunResult, Verdict};
+use crate::saved::result::{CheckId, CheckResult, Conclusion, ReasonCode, RunResult, Verdict};
 use crate::system::EventSource;
 
 /// The occurrences of each named event that the run could observe.
@@ -65,6 +65,6 @@ pub(super) fn check(context: &Context, result: &RunResult) -> Option<CheckResult
     };
     Some(CheckResult {
         comparisons: Some(comparisons),
-        ..CheckResult::new("events", conclusion, sanitize(&evidence))
+        ..CheckResult::new(CheckId::Events, conclusion, sanitize(&evidence))
     })
 }

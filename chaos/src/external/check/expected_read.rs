@@ -5,7 +5,7 @@ use paxosctl_text::{count, truncate};
 use super::context::Context;
 use crate::check::Findings;
 use crate::plan::TrafficAction;
-use crate::saved::result::{CheckResult, OpDamage, ReasonCode, Violation};
+use crate::saved::result::{CheckId, CheckResult, OpDamage, ReasonCode, Violation};
 use crate::workload::Outcome;
 
 pub(crate) fn check(context: &Context) -> Option<CheckResult> {
@@ -13,7 +13,7 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
     if !plan.expects_reads() {
         return None;
     }
-    let mut findings = Findings::new(context, "sees");
+    let mut findings = Findings::new(context, CheckId::Sees);
     let (mut expectations, mut comparisons) = (0, 0);
     for (number, traffic) in (0..).zip(&plan.traffic) {
         let TrafficAction::Do {

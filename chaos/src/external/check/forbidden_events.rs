@@ -9,7 +9,7 @@ use crate::check::Findings;
 use crate::saved::history::HistoryEnding;
 use crate::saved::record::{Fact, Occurrence};
 use crate::saved::result::ReasonCode::{EndedEarly, EventsUnobserved};
-use crate::saved::result::{CheckResult, PanicRow, Violation, ViolationKind};
+use crate::saved::result::{CheckId, CheckResult, PanicRow, Violation, ViolationKind};
 use crate::system::{EventSource, NamedEvent};
 
 /// The panics of the run in time order, whether or not they are forbidden.
@@ -24,7 +24,7 @@ pub(super) fn check(context: &Context, panics: &[PanicRow]) -> Option<CheckResul
     if forbidden.is_empty() {
         return None;
     }
-    let mut findings = Findings::new(context, "forbidden-events");
+    let mut findings = Findings::new(context, CheckId::ForbiddenEvents);
     let mut violations = Vec::new();
     let mut occurrences = context.circumstances.forbidden.clone();
     for (&name, &event) in &forbidden {

@@ -12,8 +12,8 @@ use paxosctl_text::count;
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::check::spec::{CheckSpec, Timing};
-use crate::saved::result::{CheckResult, ReasonCode};
+use crate::check::spec::Timing;
+use crate::saved::result::{CheckId, CheckResult, ReasonCode};
 use crate::system::Claim;
 use crate::workload::interner::ValueId;
 use crate::workload::{Model, Workload};
@@ -60,7 +60,7 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
     if keeps_keys_apart(context, &written) || !is_one_collection(context) {
         return None;
     }
-    let mut findings = Findings::new(context, "invented");
+    let mut findings = Findings::new(context, CheckId::Invented);
     findings.undecided(ReasonCode::KeyIgnored, format!(
         "the client or the server ignores `key`: {foreign} of {} read were written to another key, as in {}. \
          Make the client keep one {} per key, or set `keys: 1` in the load",
@@ -85,14 +85,14 @@ fn is_one_collection(context: &Context) -> bool {
         context.workload.is_linearizable(),
         context.workload.end,
     );
-    let is_allowed = |name| {
-        (Claim::allows_lag(context.plan) && CheckSpec::named(name).timing == Timing::Lag)
-            || (context.claim == Claim::AtLeastOnce && name == "doubled")
+    let is_allowed = |check: CheckId| {
+        (Claim::allows_lag(context.plan) && check.spec().timing == Timing::Lag)
+            || (context.claim == Claim::AtLeastOnce && check == CheckId::Doubled)
     };
     let found = workloads::judge(&shared, &Workload::Planned(model));
     if found
         .iter()
-        .any(|it| !it.violations.is_empty() && !is_allowed(it.property))
+        .any(|it| !it.violations.is_empty() && !is_allowed(CheckId::named(it.property)))
     {
         return false;
     }

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use paxosctl_judge::workloads::{Checked, Model, Operation};
 
 use super::context::Context;
-use crate::saved::result::Loss;
+use crate::saved::result::{CheckId, Loss};
 
 const MAX_RANGES: usize = 8;
 /// More characters than a `u64` has.
@@ -13,7 +13,7 @@ const MAX_ELEMENT_CHARS: usize = 24;
 
 /// `None` unless the check found lost elements, and decided on all others.
 pub(super) fn find(context: &Context, checked: &Checked) -> Option<Loss> {
-    let is_applicable = checked.property == "lost"
+    let is_applicable = CheckId::named(checked.property) == CheckId::Lost
         && checked.undecided.is_empty()
         // The writes that a restore undid would count as survivors.
         && context.restores().is_empty()

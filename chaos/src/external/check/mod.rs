@@ -56,7 +56,7 @@ use crate::saved::history::HistoryEnding;
 use crate::saved::result::ReasonCode::{
     FailedFast, FinalReads, KeysUnread, NothingCompared, TooManyErrors, WritesStalled,
 };
-use crate::saved::result::{CheckResult, Conclusion, OpDamage, Outcome, RunResult};
+use crate::saved::result::{CheckId, CheckResult, Conclusion, OpDamage, Outcome, RunResult};
 use crate::system::Claim;
 use crate::workload::{Model, Workload};
 
@@ -131,7 +131,11 @@ pub fn judge_context(context: &Context) -> RunResult {
     } else if context.circumstances.failed_fast {
         let reason = "the run ended early, after a violation (`fail_fast`)";
         let conclusion = Conclusion::Inconclusive(FailedFast);
-        checks.push(CheckResult::new("settled", conclusion, reason.to_owned()));
+        checks.push(CheckResult::new(
+            CheckId::Settled,
+            conclusion,
+            reason.to_owned(),
+        ));
     }
     doubts.extend(fixed_addresses::doubts(context, &checks));
     doubts.extend(omitted_faults::doubts(context, &checks));
@@ -233,7 +237,7 @@ pub fn judge_operations(context: &Context, requested: &Workload) -> RunResult {
     {
         // `stale` checks every read, so no final read is needed (as in Jepsen's `counter` checker).
         let open = |check: &&mut CheckResult| {
-            check.property == "lost" && check.outcome == Outcome::Inconclusive
+            check.id() == CheckId::Lost && check.outcome == Outcome::Inconclusive
         };
         for check in checks.iter_mut().filter(open) {
             check.skip(check.evidence.clone());
@@ -274,7 +278,8 @@ pub fn judge_operations(context: &Context, requested: &Workload) -> RunResult {
             .map(|text| (TooManyErrors, text))
             .or_else(|| Some((KeysUnread, reads_observed::unread_registers(context)?)));
         checks.extend(shortfall.map(|(code, text)| {
-            CheckResult::new("traffic", Conclusion::Inconclusive(code), text).with_comparisons(0)
+            CheckResult::new(CheckId::Traffic, Conclusion::Inconclusive(code), text)
+                .with_comparisons(0)
         }));
     }
     let mut result = RunResult {
@@ -325,7 +330,7 @@ fn workload(context: &Context) -> Vec<CheckResult> {
     }
     // If a stale read is an anomaly, `isolation` already reports a replica that diverges.
     let is_redundant = model.has_transactions() && context.claim.forbids_stale_transactions();
-    checks.extend(found.filter(|check| !is_redundant || check.property != "agreement"));
+    checks.extend(found.filter(|check| !is_redundant || check.id() != CheckId::Agreement));
     checks
 }
 
@@ -343,7 +348,9 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
     let check_view = |view: &workloads::Context| match context.claim {
         claim if has_consumers => {
             let mut found = workloads::kafka::check(view);
-            found.retain(|found| claim != Claim::AtLeastOnce || found.property != "doubled");
+            found.retain(|found| {
+                claim != Claim::AtLeastOnce || CheckId::named(found.property) != CheckId::Doubled
+            });
             found
         }
         Claim::Ordered(order) => workloads::check_sessions(view, order),
@@ -354,7 +361,7 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
         workloads::check_across_restores(&context.workload, &context.restores(), check_view);
     let checks = found.into_iter().map(|found| {
         let mut check = context.to_check(found);
-        if check.property == "agreement" {
+        if check.id() == CheckId::Agreement {
             agreement::require_two_servers(context, &mut check);
         }
         check
@@ -364,20 +371,20 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
 
 /// The liveness checks that follow `settled`.
 fn liveness_checks(context: &Context, limits: &[(Limit, Evidence)]) -> Vec<CheckResult> {
-    let check_limit = |name| {
-        let (limit, evidence) = limits.iter().find(|it| it.0.check_name() == name)?;
+    let check_limit = |check| {
+        let (limit, evidence) = limits.iter().find(|it| it.0.check() == check)?;
         Some(outages::check(context, *limit, evidence))
     };
     let mut checks = Vec::from_iter(digests::check(context));
     checks.extend(expected_read::check(context));
     checks.extend(check_acked_share(context));
-    checks.extend(check_limit("unavailable"));
+    checks.extend(check_limit(CheckId::Unavailable));
     let requests = context
         .service_ops()
         .map(|(_, op)| context.history.open_request(op, op.returned_us));
     checks.extend(ack_latency::check(context, &context.latencies(), requests));
     checks.extend(broadcast_cost::check(context));
-    checks.extend(check_limit("recovered"));
+    checks.extend(check_limit(CheckId::Recovered));
     checks.extend(error_limit::check(context));
     checks.extend(growth::checks(context));
     checks.extend(no_ack_during(context));
@@ -411,7 +418,7 @@ fn no_ack_during(context: &Context) -> Option<CheckResult> {
         .map(|&index| context.workload.operation(index).called_us);
     check::during_fault::check(
         context,
-        ("no-ack-during", "were acknowledged during the fault"),
+        (CheckId::NoAckDuring, "were acknowledged during the fault"),
         &context.plan.expect.no_ack_during,
         &called_us.collect::<Vec<u64>>(),
         |index, to_us| {

@@ -13,7 +13,7 @@ use crate::fault::FaultEffect;
 use crate::plan::{Fault, Plan, Trigger, unsafe_action};
 use crate::saved::history::micros;
 use crate::saved::result::ReasonCode::OmittedFault;
-use crate::saved::result::{CheckResult, Outcome};
+use crate::saved::result::{CheckId, CheckResult, Outcome};
 use crate::under_test::{Action, NodeChange};
 
 /// Makes inconclusive the violated `checks` that may follow from a planned fault without a target, whose trigger never fired, or whose
@@ -25,7 +25,7 @@ pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
     let may_exit =
         !has_crash(context) && context.plan.faults.iter().any(|it| it.restores.is_some());
     let is_suspect = |check: &&CheckResult| {
-        check.outcome == Outcome::Violated && (check.property != "nodes-alive" || may_exit)
+        check.outcome == Outcome::Violated && (check.id() != CheckId::NodesAlive || may_exit)
     };
     for check in checks.iter().filter(is_suspect) {
         let earlier = omissions

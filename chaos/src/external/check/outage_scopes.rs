@@ -66,7 +66,7 @@ pub(super) fn evidence(context: &Context, limit: Limit, exempt: &[(u64, u64)]) -
     if context.is_sharded() || context.plan.workload == Model::Commands {
         scopes.extend(collector.keys());
     }
-    if !context.plan.expect.omits(limit.check_name()) {
+    if !context.plan.expect.omits(limit.check().name()) {
         scopes.extend(collector.idle_keys());
     }
     if limit.is_for_recoveries {

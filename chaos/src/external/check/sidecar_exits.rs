@@ -51,18 +51,17 @@ pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
     let spans = Vec::from_iter(outages.iter().map(|it| (it.from_us, it.to_us)));
     let phase_us = |phase| history.phase(phase).unwrap_or(history.end_us);
     for check in checks.iter().filter(|check| is_violated(check)) {
-        let is_explained =
-            match Limit::all(context.plan).find(|it| it.check_name() == check.property) {
-                Some(limit) => !is_violated(&outages::check(
-                    context,
-                    limit,
-                    &evidence(context, limit, &spans),
-                )),
-                // These checks excuse no period.
-                None => {
-                    matches!(check.spec().timing, Timing::Service | Timing::AckLatency)
-                }
-            };
+        let is_explained = match Limit::all(context.plan).find(|it| it.check() == check.id()) {
+            Some(limit) => !is_violated(&outages::check(
+                context,
+                limit,
+                &evidence(context, limit, &spans),
+            )),
+            // These checks excuse no period.
+            None => {
+                matches!(check.spec().timing, Timing::Service | Timing::AckLatency)
+            }
+        };
         let cause = outages.iter().find(|outage| match check.spec().timing {
             Timing::Readiness => {
                 let roll_call_us = history.circumstances.roll_call.as_ref().map(|it| it.to_us);

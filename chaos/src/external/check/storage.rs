@@ -13,7 +13,7 @@ use crate::check::STORAGE;
 use crate::name::server_of;
 use crate::saved::history::Injection;
 use crate::saved::record::{Fact, Fate, OutsideData};
-use crate::saved::result::{CheckResult, Conclusion, FaultRow, Outcome, ReasonCode};
+use crate::saved::result::{CheckId, CheckResult, Conclusion, FaultRow, Outcome, ReasonCode};
 use crate::under_test::{Action, format_file_list};
 
 /// Directories named in one sentence.
@@ -31,7 +31,7 @@ fn records(context: &Context) -> Vec<OutsideData> {
 pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckResult> {
     let is_violated = |check: &CheckResult| check.outcome == Outcome::Violated;
     let is_ineffective = |check: &CheckResult| {
-        check.property == "faults-bit" && check.outcome == Outcome::Inconclusive
+        check.id() == CheckId::FaultsBit && check.outcome == Outcome::Inconclusive
     };
     let mut records = records(context);
     // Without a restart nothing shows that these files are data, so they only explain a fault that did not bite.

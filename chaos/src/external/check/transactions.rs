@@ -11,7 +11,7 @@ use super::context::Context;
 use crate::check::Findings;
 use crate::saved::history::operation_error::transaction_mismatch;
 use crate::saved::result::anomalies::{anomaly_amount, explain_example};
-use crate::saved::result::{CheckResult, OpDamage, ReasonCode, Violation, ViolationKind};
+use crate::saved::result::{CheckId, CheckResult, OpDamage, ReasonCode, Violation, ViolationKind};
 use crate::system::Claim;
 use crate::workload::{Model, Outcome};
 
@@ -19,7 +19,7 @@ use crate::workload::{Model, Outcome};
 const MAX_BYTES: usize = 4 << 30;
 
 pub(crate) fn check(context: &Context) -> Vec<CheckResult> {
-    let mut findings = Findings::new(context, "isolation");
+    let mut findings = Findings::new(context, CheckId::Isolation);
     let model = match context.plan.workload {
         Model::RwRegister => txn::Model::RwRegister,
         _ => txn::Model::ListAppend,
@@ -115,7 +115,7 @@ fn check_expected_anomalies(context: &Context, result: &Judgement) -> Option<Che
     if wanted.is_empty() || !context.workload.end.is_complete {
         return None;
     }
-    let mut findings = Findings::new(context, "anomalies");
+    let mut findings = Findings::new(context, CheckId::Anomalies);
     let forbidden = result.anomalies.iter().filter(|found| found.forbidden);
     let found: Vec<String> = forbidden.map(|found| found.anomaly.name()).collect();
     for missing in wanted.iter().filter(|name| !found.contains(name)) {

@@ -21,7 +21,7 @@ use super::text::{grouped, sanitize};
 use super::timeline::Timeline;
 use crate::fnv::fnv1a;
 use crate::saved::result::{
-    CheckResult, KeyEvent, Loss, RunResult, TrafficSummary, Verdict, titled,
+    CheckId, CheckResult, KeyEvent, Loss, RunResult, TrafficSummary, Verdict, titled,
 };
 use merged_log::MergedLog;
 
@@ -305,7 +305,7 @@ fn damage_views(result: &RunResult) -> Vec<DamageView> {
         let example = check.violations.first();
         let example = example.map(|violation| {
             // Any quoted line of a process may give the cause.
-            let quotes_output = check.property == "converged"
+            let quotes_output = check.id() == CheckId::Converged
                 || matches!(
                     violation.kind,
                     crate::saved::result::ViolationKind::Exit { .. }

@@ -6,7 +6,7 @@
 use super::{
     CheckResult, Damage, InconclusiveCause, Outcome, ReasonCode, RunResult, Withdrawn, check_title,
 };
-use crate::check::spec::CheckSpec;
+use crate::check::spec::{CheckId, CheckSpec};
 
 /// The [`Outcome`] of a new check, which cannot be inconclusive without a reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,8 +19,8 @@ pub enum Conclusion {
 
 impl CheckResult {
     /// A result without violations, whose comparisons are not counted yet.
-    pub fn new(property: &str, conclusion: Conclusion, evidence: String) -> CheckResult {
-        let mut check = CheckResult::stored(property, Outcome::Holds, evidence);
+    pub fn new(name: impl AsRef<str>, conclusion: Conclusion, evidence: String) -> CheckResult {
+        let mut check = CheckResult::stored(name.as_ref(), Outcome::Holds, evidence);
         check.conclude(conclusion);
         check
     }
@@ -73,8 +73,12 @@ impl CheckResult {
         matches!(self.outcome, Outcome::Holds | Outcome::NotJudged)
     }
 
+    pub fn id(&self) -> CheckId {
+        CheckId::named(&self.property)
+    }
+
     pub fn spec(&self) -> &'static CheckSpec {
-        CheckSpec::named(&self.property)
+        self.id().spec()
     }
 
     /// Attaches the count. A check that passes without a comparison becomes [`Outcome::NotJudged`].
@@ -160,9 +164,10 @@ impl RunResult {
         serde_json::from_slice(text.as_bytes())
     }
 
-    /// The check with this name, which is unique within a run.
-    pub fn check(&self, property: &str) -> Option<&CheckResult> {
-        self.checks.iter().find(|check| check.property == property)
+    /// The check with this [`CheckId`], or with a name from a plan. Names are unique within a run.
+    pub fn check(&self, name: impl AsRef<str>) -> Option<&CheckResult> {
+        let name = name.as_ref();
+        self.checks.iter().find(|check| check.property == name)
     }
 
     /// Whether starvation kept the run from its verdict: a violation was withdrawn, and none stands.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ViolationKind;
 use super::model::{CheckResult, FaultRow, OperationRow, Outcome, RunResult};
-use crate::check::spec::{Tag, check_title};
+use crate::check::spec::{CheckId, Tag, check_title};
 
 /// Number of faults or servers that a line names; the JSON has all.
 const MAX_NAMED: usize = 3;
@@ -192,9 +192,9 @@ impl Damage {
         let span = span.or(in_file);
         let servers = (!self.servers.is_empty()).then(|| list(&self.servers, MAX_SERVERS));
         // That checker stops at the first violation of each key, and explains only a few keys.
-        let caveat = if check == "linearizable" && self.count > 1 {
+        let caveat = if CheckId::named(check) == CheckId::Linearizable && self.count > 1 {
             " (in the listed examples)"
-        } else if check == "linearizable" && self.from_us.is_some() {
+        } else if CheckId::named(check) == CheckId::Linearizable && self.from_us.is_some() {
             " (the first violation)"
         } else {
             ""

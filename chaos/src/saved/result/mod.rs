@@ -24,7 +24,7 @@ pub mod upgrade;
 mod violation;
 
 pub use crate::check::spec::titled;
-pub use crate::check::spec::{ReasonCode, check_title};
+pub use crate::check::spec::{CheckId, ReasonCode, check_title};
 pub use assertions::{AssertionKind, AssertionRow, AssertionStatus};
 pub use check::Conclusion;
 pub use code_coverage::{

@@ -9,7 +9,7 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::crash_name::excerpt_in;
-use crate::check::spec::{CheckSpec, Tag};
+use crate::check::spec::{CheckId, CheckSpec, Tag};
 use crate::saved::history::operation_error::transaction_mismatch;
 use crate::saved::result::{
     CheckResult, EXAMPLE, FailureSignature, InconclusiveCause, Outcome, Reason, RunResult,
@@ -59,10 +59,10 @@ fn split_storage_note(message: &str) -> (&str, Option<&str>) {
 /// The kind of a violation, from its message.
 pub fn violation_kind(check: &str, message: &str) -> ViolationKind {
     let message = split_storage_note(message).0;
-    let kind = match check {
-        "assertions" => assertion(message),
-        "isolation" => anomaly(message),
-        "nodes-alive" => exit(message),
+    let kind = match CheckId::named(check) {
+        CheckId::Assertions => assertion(message),
+        CheckId::Isolation => anomaly(message),
+        CheckId::NodesAlive => exit(message),
         _ => None,
     };
     kind.unwrap_or_default()

@@ -3,6 +3,7 @@
 use paxosctl_text::truncate;
 use serde::{Deserialize, Serialize};
 
+use super::CheckId;
 use super::Violation;
 use super::crash_name::{cause, excerpt_in, fatal_message};
 use crate::under_test::ExitStatus;
@@ -79,9 +80,13 @@ impl Violation {
         }
     }
 
+    pub fn check(&self) -> CheckId {
+        CheckId::named(&self.property)
+    }
+
     /// The time from the first to the last relevant operation. For a lost write it starts with the acknowledgement.
     pub(crate) fn interval_us(&self) -> Option<(u64, u64)> {
-        let is_loss = self.property == "lost";
+        let is_loss = self.check() == CheckId::Lost;
         let starts_us = self.operations.iter().map(|row| {
             let is_acked = row.typed_outcome() == Some(workload::Outcome::Ok);
             let acked_us = row.returned_us.filter(|_| is_loss && is_acked);

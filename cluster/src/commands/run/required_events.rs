@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use paxosctl_engine::plan::{Plan, shell_quote};
 use paxosctl_engine::saved::result::{
-    CheckResult, Conclusion, Reason, ReasonCode, RunResult, Verdict,
+    CheckId, CheckResult, Conclusion, Reason, ReasonCode, RunResult, Verdict,
 };
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
@@ -113,7 +113,7 @@ impl RequiredEvents {
         );
         (result.system, result.world) = (last.system.clone(), last.world);
         result.checks.extend([CheckResult::new(
-            "events",
+            CheckId::Events,
             Conclusion::Inconclusive(ReasonCode::EventMissing),
             reason.clone(),
         )]);

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use paxosctl_engine::fault::FaultEffect;
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::saved::result::{Outcome, Reason, RunResult, Shortfall, Verdict};
+use paxosctl_engine::saved::result::{CheckId, Outcome, Reason, RunResult, Shortfall, Verdict};
 
 use super::matrix::PlannedRun;
 use crate::commands::check_run::CheckedRun;
@@ -96,7 +96,7 @@ fn tested_nothing(result: &RunResult) -> bool {
         .filter(|it| matches!(it.outcome, Outcome::Inconclusive | Outcome::Violated));
     result.verdict == Verdict::Inconclusive
         && doubts.clone().next().is_some()
-        && doubts.all(|check| check.property == "faults-bit" || check.is_vacuous())
+        && doubts.all(|check| check.id() == CheckId::FaultsBit || check.is_vacuous())
         && result.reasons.iter().all(|reason| {
             matches!(
                 reason,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use paxosctl_engine::plan::Plan;
+use paxosctl_engine::saved::result::CheckId;
 use paxosctl_search::shrink::flaky::{Minimization, SMALL, fault_dependency};
 use paxosctl_search::shrink::{FailureRate, StopReason};
 use paxosctl_text::count;
@@ -53,7 +54,7 @@ impl<'a> SearchOutcome<'a> {
     ) -> Self {
         let doubt = found.plan.as_ref().and_then(|plan| {
             runner
-                .inconclusive(plan, "faults-bit")
+                .inconclusive(plan, CheckId::FaultsBit)
                 .or(runner.inconclusive(plan, check))
         });
         SearchOutcome {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use paxosctl_engine::plan::{self, Plan, Project, Requirement, emit};
 use paxosctl_engine::run::image_options;
-use paxosctl_engine::saved::result::{Explanation, RunResult};
+use paxosctl_engine::saved::result::{CheckId, Explanation, RunResult};
 use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_search::explain::Experimenter;
@@ -206,7 +206,7 @@ pub(in crate::commands) fn minimize_run(
     }
     let (rate, violations) = (outcome.rate(), runner.violations(&small, found.rate.runs));
 
-    let mut small = match runner.inconclusive(&small, "traffic") {
+    let mut small = match runner.inconclusive(&small, CheckId::Traffic) {
         Some(_) => without_traffic_minimums(small),
         None => small,
     };

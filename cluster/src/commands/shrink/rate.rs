@@ -4,7 +4,7 @@ use std::fs;
 use std::ops::Range;
 
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::saved::result::RunResult;
+use paxosctl_engine::saved::result::{CheckId, RunResult};
 use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_search::shrink::FailureRate;
@@ -96,7 +96,7 @@ impl Reference<'_> {
         if runner.unserved == rate.runs {
             rate.runs = 0;
         }
-        let lacks_traffic = runner.inconclusive(plan, "traffic").is_some();
+        let lacks_traffic = runner.inconclusive(plan, CheckId::Traffic).is_some();
         match runner.failure.take() {
             Some(failure) if rate.runs == 0 => Err(failure),
             _ => Ok(Some(Measured {

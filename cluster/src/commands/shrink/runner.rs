@@ -13,7 +13,9 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::emit::unseeded;
 use paxosctl_engine::saved::history::Line;
 use paxosctl_engine::saved::record::{Fact, FailureKind, Record};
-use paxosctl_engine::saved::result::{CheckResult, InconclusiveCause, Outcome, RunResult, Verdict};
+use paxosctl_engine::saved::result::{
+    CheckResult, InconclusiveCause, Outcome, RunResult, Verdict,
+};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_search::shrink::flaky::{Runner, Signature, Trace, Trial, reseeded, run_all};
 
@@ -120,8 +122,8 @@ impl<'a> SubprocessRunner<'a> {
     }
 
     /// The evidence of a check, if it was inconclusive in some run of the plan.
-    pub fn inconclusive(&self, plan: &Plan, check: &str) -> Option<&str> {
-        let key = (unseeded(plan), check.to_owned());
+    pub fn inconclusive(&self, plan: &Plan, check: impl AsRef<str>) -> Option<&str> {
+        let key = (unseeded(plan), check.as_ref().to_owned());
         self.inconclusive.get(&key).map(String::as_str)
     }
 

@@ -19,7 +19,7 @@ use paxosctl_engine::fault::{FaultEffect, HealPolicy};
 use paxosctl_engine::plan::{Fault, Plan, Trigger};
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::result::{
-    AssertionKind, AssertionStatus, FaultRow, Outcome, RunResult,
+    AssertionKind, AssertionStatus, CheckId, FaultRow, Outcome, RunResult,
 };
 
 impl Explorer {
@@ -72,11 +72,14 @@ impl Explorer {
                 coverage.comparisons += result.comparisons(&check.property).unwrap_or(0);
             }
             has_evidence |= is_decided && check.spec().is_evidence();
-            if check.property == "storage" && check.outcome == Outcome::Inconclusive && is_claimed {
+            if check.id() == CheckId::Storage
+                && check.outcome == Outcome::Inconclusive
+                && is_claimed
+            {
                 let missed = format!("storage: {}", check.evidence);
                 report.missed_storage.get_or_insert(missed);
             }
-            if check.property == "assertions"
+            if check.id() == CheckId::Assertions
                 && check.outcome == Outcome::Inconclusive
                 && !std::mem::replace(&mut report.evidence.has_unread_assertions, true)
             {

@@ -17,7 +17,7 @@ use paxosctl_engine::check::spec;
 use paxosctl_engine::fault::kill::KILL;
 use paxosctl_engine::fault::{FaultEffect, FaultKind};
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::saved::result::{CheckResult, Outcome, RunResult};
+use paxosctl_engine::saved::result::{CheckId, CheckResult, Outcome, RunResult};
 
 /// Whether a check is judged over the whole search by rules of its own, or only repetitions have it.
 fn is_exempt(check: &CheckResult) -> bool {
@@ -95,8 +95,8 @@ impl Explorer {
                 reason: is_open.then(|| check.evidence.clone()),
             };
             evidence.add_decision(decision(None));
-            let judges_actions = check.property == "converged"
-                || (check.property == "settled" && trial.candidate.members == Some(1));
+            let judges_actions = check.id() == CheckId::Converged
+                || (check.id() == CheckId::Settled && trial.candidate.members == Some(1));
             for action in actions.iter().filter(|_| judges_actions) {
                 evidence.add_decision(Decision {
                     workload: None,

@@ -11,7 +11,7 @@ use crate::explore::summary::finding::{Finding, Origin};
 use crate::explore::trial::{Purpose, Trial};
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::saved::result::{
-    AssertionStatus, CheckResult, FailureSignature, RunResult, Violation, ViolationKind,
+    AssertionStatus, CheckId, CheckResult, FailureSignature, RunResult, Violation, ViolationKind,
 };
 
 /// Bounds on the saved runs.
@@ -152,9 +152,12 @@ impl Explorer {
 /// always a finding of its own.
 pub(super) fn findings(trial: &Trial, result: &RunResult, origin: Origin) -> Vec<Finding> {
     let damages = result.damages();
-    let named = |name: &str| damages.iter().find(|(check, _)| check.property == name);
+    let named = |id: CheckId| damages.iter().find(|(check, _)| check.id() == id);
     let data = damages.iter().find(|(check, _)| check.spec().is_evidence());
-    let (specific, crash) = ([named("assertions"), data], named("nodes-alive"));
+    let (specific, crash) = (
+        [named(CheckId::Assertions), data],
+        named(CheckId::NodesAlive),
+    );
     let other = if crash.is_none() && specific.iter().all(Option::is_none) {
         damages.first()
     } else {
@@ -200,7 +203,7 @@ fn findings_of(
     // A check lists only its first violations, but every assertion has a row.
     let rows = result.assertions.iter();
     let rows = rows
-        .filter(|row| check.property == "assertions" && row.status == AssertionStatus::Violated);
+        .filter(|row| check.id() == CheckId::Assertions && row.status == AssertionStatus::Violated);
     let rows = rows.map(|row| ViolationKind::Assertion {
         id: sanitize(&row.id),
     });

@@ -24,7 +24,7 @@ use super::trial::{Attempt, Purpose, Trial};
 use paxosctl_engine::check::spec::{self, CheckSpec};
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::saved::history::micros;
-use paxosctl_engine::saved::result::{CheckResult, Outcome, RunResult, Verdict};
+use paxosctl_engine::saved::result::{CheckId, CheckResult, Outcome, RunResult, Verdict};
 use paxosctl_engine::system::{Claim, Release};
 use paxosctl_engine::workload::Model;
 use recovery::with_traffic_until_settled;
@@ -38,7 +38,7 @@ fn has_traffic(trial: &Trial, result: &RunResult) -> bool {
     let holds = |check: &CheckResult| check.outcome == Outcome::Holds;
     result.traffic.acked >= MIN_ACKNOWLEDGED
         || (trial.candidate.workload == Model::Commands
-            && result.check("traffic").is_some_and(holds))
+            && result.check(CheckId::Traffic).is_some_and(holds))
 }
 
 /// The caller's follow-up actions for a recorded run.
@@ -112,7 +112,9 @@ impl Explorer {
         // A client may well exit on an operation that it does not know.
         let servers = plan.servers();
         let mut accused = result.violations().flat_map(|violation| &violation.servers);
-        if result.violated().all(|name| name == "nodes-alive")
+        if result
+            .violated()
+            .all(|name| CheckId::named(name) == CheckId::NodesAlive)
             && !accused.any(|node| servers.contains(node))
             && let Some(recorded) = self.record_unserved(trial, result)
         {

@@ -25,7 +25,7 @@ use crate::explore::summary::evidence::{Suspicion, Symptom};
 use crate::explore::trial::{Attempt, Purpose, Trial};
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::result::{
-    CheckResult, InconclusiveCause, Outcome, ReasonCode, RunResult,
+    CheckId, CheckResult, InconclusiveCause, Outcome, ReasonCode, RunResult,
 };
 use paxosctl_engine::workload::Model;
 
@@ -205,7 +205,7 @@ impl Explorer {
         }
         if trial.candidate.workload == Model::Commands && self.profile.subject.has_long_load() {
             // Nothing else shows whether a long load was served again.
-            let reason = result.check("traffic").and_then(CheckResult::reason);
+            let reason = result.check(CheckId::Traffic).and_then(CheckResult::reason);
             let is_unanswered = reason == Some(ReasonCode::LoadIneffective);
             return (is_unanswered && result.traffic.acked == 0).then_some(Symptom::WritesStopped);
         }
@@ -213,7 +213,7 @@ impl Explorer {
             return None;
         }
         let latest = trial.length().saturating_sub(self.usual_silence());
-        let recovered = result.check("recovered");
+        let recovered = result.check(CheckId::Recovered);
         let has_recovered = recovered.is_some_and(|check| check.outcome == Outcome::Holds);
         let stall_us = result.write_stall.map(|it| it.to_us - it.from_us);
         let has_stopped = match has_recovered {

@@ -9,7 +9,7 @@ use super::feed::{Change, Feed};
 use super::hidden_deletes::Absence;
 use super::{Context, Witness, violate};
 use crate::check::Findings;
-use crate::saved::result::CheckResult;
+use crate::saved::result::{CheckId, CheckResult};
 use crate::workload::watch::{Delivery, Event, Watch};
 
 /// An event, with the watch and the poll that delivered it.
@@ -76,9 +76,9 @@ impl WatchState<'_> {
 
 /// `undelivered` are the missing keys whose deletes a watch must have gone past.
 pub(super) fn check(context: &Context, feed: &Feed, undelivered: &[Absence]) -> [CheckResult; 3] {
-    let mut order = Findings::new(context, "watch-order");
-    let mut gaps = Findings::new(context, "watch-gap");
-    let mut progress = Findings::new(context, "watch-progress");
+    let mut order = Findings::new(context, CheckId::WatchOrder);
+    let mut gaps = Findings::new(context, CheckId::WatchGap);
+    let mut progress = Findings::new(context, CheckId::WatchProgress);
     let (mut watches, mut events, mut notifications) = (0, 0, 0);
     let compactions: Vec<u64> = feed
         .deliveries

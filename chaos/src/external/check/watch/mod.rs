@@ -21,7 +21,7 @@ use paxosctl_judge::workloads::OpKind;
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::saved::result::{CheckResult, OpDamage, Outcome, ReasonCode};
+use crate::saved::result::{CheckId, CheckResult, OpDamage, Outcome, ReasonCode};
 use feed::{Change, Feed};
 use free_revisions::FreeRevisions;
 
@@ -31,7 +31,7 @@ pub(super) fn check(context: &Context) -> Vec<CheckResult> {
         let operation = context
             .workload
             .describe_op(context.workload.operation(index));
-        let mut findings = Findings::new(context, "revisions");
+        let mut findings = Findings::new(context, CheckId::Revisions);
         findings.undecided(
             ReasonCode::MalformedResponse,
             format!("not an operation of the watch workload: {operation}"),
@@ -54,17 +54,17 @@ pub(super) fn check(context: &Context) -> Vec<CheckResult> {
     if context.workload.is_linearizable() {
         checks.push(
             context
-                .omitted("linearizable")
+                .omitted(CheckId::Linearizable)
                 .unwrap_or_else(|| match has_order {
                     true => real_time::check(context, &feed, &free, &absences),
-                    false => Findings::new(context, "linearizable")
+                    false => Findings::new(context, CheckId::Linearizable)
                         .skipped("the revisions give no order"),
                 }),
         );
     }
     checks.push(
         context
-            .omitted("watch-stall")
+            .omitted(CheckId::WatchStall)
             .unwrap_or_else(|| stalls::check(context, &feed)),
     );
     checks

@@ -18,7 +18,7 @@ use super::free_revisions::FreeRevisions;
 use super::hidden_deletes::{self, Absence};
 use super::{Context, Witness, violate};
 use crate::check::Findings;
-use crate::saved::result::{CheckResult, ReasonCode};
+use crate::saved::result::{CheckId, CheckResult, ReasonCode};
 
 /// `absences` are the keys that reads found missing.
 pub(super) fn check(
@@ -27,7 +27,7 @@ pub(super) fn check(
     free: &FreeRevisions,
     absences: &[Absence],
 ) -> CheckResult {
-    let mut findings = Findings::new(context, "linearizable");
+    let mut findings = Findings::new(context, CheckId::Linearizable);
     let mut pass = Pass::run(context, feed, &BTreeMap::new(), Some(free));
     if pass.anomalies.is_empty() {
         let capped = absences.iter().map(|it| Absence {

@@ -8,11 +8,11 @@ use paxosctl_text::count;
 use super::feed::{Change, Feed, Report};
 use super::{Context, Witness, violate};
 use crate::check::Findings;
-use crate::saved::result::CheckResult;
+use crate::saved::result::{CheckId, CheckResult};
 
 pub(super) fn check(context: &Context, feed: &Feed) -> [CheckResult; 2] {
-    let mut revisions = Findings::new(context, "revisions");
-    let mut invented = Findings::new(context, "invented");
+    let mut revisions = Findings::new(context, CheckId::Revisions);
+    let mut invented = Findings::new(context, CheckId::Invented);
     for (revision, second) in &feed.conflicts {
         let first = &feed.changes[revision];
         let message = format!(

@@ -9,8 +9,8 @@ use super::free_revisions::FreeRevisions;
 use super::hidden_deletes::{self, Absence};
 use super::{Context, Witness, violate};
 use crate::check::Findings;
-use crate::saved::result::CheckResult;
 use crate::saved::result::ReasonCode::FinalReads;
+use crate::saved::result::{CheckId, CheckResult};
 use crate::workload::watch::Snapshot;
 
 /// Also returns the missing keys, if hidden deletes explain them all.
@@ -21,7 +21,7 @@ pub(super) fn check<'a>(
 ) -> (CheckResult, Vec<Absence<'a>>) {
     let mut absences = Vec::new();
     let (workload, keys) = (&context.workload, feed.keys());
-    let mut findings = Findings::new(context, "lost");
+    let mut findings = Findings::new(context, CheckId::Lost);
     // By revision: a lost change, and the first read that lacks it.
     let mut lost = BTreeMap::new();
     let (mut comparisons, mut final_reads) = (0, 0);

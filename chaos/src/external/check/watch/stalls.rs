@@ -12,14 +12,14 @@ use serde::Deserialize;
 use super::feed::Feed;
 use super::{Context, Witness, violate};
 use crate::check::Findings;
-use crate::saved::result::{CheckResult, ReasonCode};
+use crate::saved::result::{CheckId, CheckResult, ReasonCode};
 use crate::workload::watch::{Batch, Delivery, FinalMark, LastAcks, Poll, RecordedPoll};
 
 /// A watch that was away may meet one compaction, and its successor another.
 const MIN_COMPACTIONS: usize = 3;
 
 pub(super) fn check(context: &Context, feed: &Feed) -> CheckResult {
-    let mut findings = Findings::new(context, "watch-stall");
+    let mut findings = Findings::new(context, CheckId::WatchStall);
     let mut acks = LastAcks::default();
     for ack in &feed.acks {
         acks.record(&ack.change.key, ack.revision);
