@@ -10,7 +10,7 @@ use crate::saved::history::{HistoryEnding, micros};
 use crate::saved::record::{CommandFailure, CommandSummary, CommandTally, Fact, FailureKind};
 use crate::saved::result::{CheckId, CheckResult, Outcome, ReasonCode, Violation};
 use crate::system::CommandRole;
-use crate::workload::Model;
+use crate::workload::ModelExt;
 
 /// A load command that has succeeded this often can be repeated. One success may have used up its input.
 const MIN_REPEATS: u64 = 2;
@@ -34,7 +34,7 @@ fn last_error(tally: &CommandTally) -> String {
 
 /// Whether the history's operations are all of the load, so that they show the traffic around each fault.
 pub(super) fn are_operations_complete(context: &Context) -> bool {
-    context.plan.workload != Model::Commands
+    !context.plan.workload.spec().runs_commands
         || tallies(context).any(|tally| tally.role == CommandRole::Load)
 }
 

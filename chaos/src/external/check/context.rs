@@ -16,8 +16,8 @@ use crate::saved::result::{
     self, CheckId, CheckResult, InconclusiveCause, OpDamage, OperationRow, ReasonCode, Violation,
 };
 use crate::system::{Claim, Description};
-use crate::workload::Model;
 use crate::workload::Outcome;
+use crate::workload::{ModelExt, Readback, SessionState};
 
 /// If an unacknowledged operation is followed by another within this time, the interval between them counts as waiting:
 /// the client is retrying.
@@ -134,7 +134,7 @@ impl<'a> Context<'a> {
 
     /// The reason that applies if a workload checker is undecided. The library gives only text, so the reason follows from the check and its counts.
     fn undecided_reason(&self, checked: &Checked) -> ReasonCode {
-        let is_collection = matches!(self.plan.workload, Model::Set | Model::Log);
+        let is_collection = self.plan.workload.spec().readback == Readback::Collection;
         match CheckId::named(checked.property) {
             _ if checked.lacks_final_reads() => ReasonCode::FinalReads,
             // A key whose final read failed, or a queue that was not drained.
@@ -283,13 +283,10 @@ impl Claim {
     pub fn allows_lag(plan: &Plan) -> bool {
         let claim = Claim::for_plan(plan);
         match claim {
-            Claim::Linearizable if plan.workload == Model::Watch => {
+            Claim::Linearizable if plan.workload.spec().session == SessionState::Watches => {
                 plan.expect.omits(CheckId::Linearizable.name())
             }
-            // The checks of these workloads allow stale reads under every claim.
-            Claim::Linearizable => {
-                matches!(plan.workload, Model::Bank | Model::LongFork | Model::Stream)
-            }
+            Claim::Linearizable => plan.workload.spec().checks.allows_stale_reads,
             Claim::Isolation(_) => !claim.forbids_stale_transactions(),
             _ => true,
         }

@@ -9,7 +9,7 @@ use crate::check::Findings;
 use crate::check::spec::Tag;
 use crate::saved::history::Phase;
 use crate::saved::result::{CheckId, OpDamage, Outcome, RunResult};
-use crate::workload::Model;
+use crate::workload::{ModelExt, Readback};
 
 impl Context<'_> {
     /// Records all operations that a check's violations affect.
@@ -38,8 +38,8 @@ impl Context<'_> {
             *last_us = end_us(operation(other)).max(*last_us);
         }
         // The search of a register stops at the first response that cannot be linearized. The related operations are only its context.
-        let is_search =
-            findings.id() == CheckId::Linearizable && self.plan.workload == Model::Register;
+        let is_search = findings.id() == CheckId::Linearizable
+            && self.plan.workload.spec().readback == Readback::Key;
         let final_us = self
             .history
             .course
@@ -63,7 +63,10 @@ impl Context<'_> {
                 findings.extent.add_server(server);
             }
         }
-        if is_loss && self.plan.workload == Model::Queue && self.workload.is_linearizable() {
+        if is_loss
+            && self.plan.workload.spec().readback == Readback::Drain
+            && self.workload.is_linearizable()
+        {
             let acks_us = affected().map(|enqueue| enqueue.returned_us);
             if let Some(at_us) = self.first_empty_dequeue_us(acks_us.collect()) {
                 findings.extent.observe(at_us);

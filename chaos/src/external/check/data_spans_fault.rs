@@ -12,7 +12,7 @@ use crate::check::Findings;
 use crate::saved::history::Injection;
 use crate::saved::result::{CheckResult, Outcome, ReasonCode};
 use crate::under_test::NodeChange;
-use crate::workload::Model;
+use crate::workload::{ModelExt, Readback};
 
 /// Returns `found`, downgraded to inconclusive if it passed although no data spanned some fault.
 pub(super) fn require_spanning_data(context: &Context, mut found: CheckResult) -> CheckResult {
@@ -30,8 +30,8 @@ pub(super) fn require_spanning_data(context: &Context, mut found: CheckResult) -
     for injection in injections.filter(|injection| must_be_spanned(context, injection)) {
         if !is_spanned(context, &witnessed, injection) {
             let fault = format!("{}, firing {}", injection.describe(), injection.number);
-            findings.undecided(ReasonCode::NoDataAcrossFault, match context.plan.workload {
-                Model::Queue => format!(
+            findings.undecided(ReasonCode::NoDataAcrossFault, match context.plan.workload.spec().readback {
+                Readback::Drain => format!(
                     "no element that was enqueued before {fault}, was dequeued after it, so a loss would not show: leave some elements in the queue"
                 ),
                 _ => format!(
@@ -50,7 +50,7 @@ pub(super) fn require_spanning_data(context: &Context, mut found: CheckResult) -
 
 /// Whether data must span every fault, and not only those that harm most servers.
 fn is_durable(context: &Context) -> bool {
-    context.claim.allows_stale_reads() && context.plan.workload == Model::Register
+    context.claim.allows_stale_reads() && context.plan.workload.spec().readback == Readback::Key
 }
 
 fn must_be_spanned(context: &Context, injection: &Injection) -> bool {

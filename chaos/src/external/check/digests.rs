@@ -12,7 +12,7 @@ use crate::check::spec::Tag;
 use crate::saved::history::{Phase, micros};
 use crate::saved::record::{CpuWait, Digests, ShardDigests};
 use crate::saved::result::{CheckId, CheckResult, Outcome, ReasonCode, Violation};
-use crate::workload::{Model, Workload};
+use crate::workload::{ModelExt, Workload};
 
 const COUNT_HINT: &str = "to state how many must, begin the digest with `replicas=N `";
 
@@ -237,7 +237,7 @@ pub(super) fn mention_divergence(context: &Context, checks: &mut [CheckResult]) 
 /// Whether `agreement` is violated, which a strong claim leaves to its other checks.
 fn final_reads_disagree(context: &Context) -> bool {
     let model = context.plan.workload;
-    if matches!(model, Model::Mutex | Model::Watch) || context.history.header.servers.len() < 2 {
+    if !model.spec().checks.compares_final_reads || context.history.header.servers.len() < 2 {
         return false;
     }
     let end = context.history.end(&context.connectivity);

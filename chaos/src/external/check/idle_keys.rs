@@ -7,7 +7,7 @@ use paxosctl_judge::workloads::{OpKind, Operation};
 use super::context::Context;
 use super::error_rate::is_error;
 use crate::workload::interner::ValueId;
-use crate::workload::{Model, Outcome};
+use crate::workload::{ModelExt, Outcome, Readback, SessionState};
 
 /// One lock or queue. Only the requests after its first success count.
 pub(super) struct IdleKey<'a> {
@@ -18,14 +18,15 @@ pub(super) struct IdleKey<'a> {
 
 pub(super) fn find<'a>(context: &Context<'a>) -> Vec<IdleKey<'a>> {
     let mut by_key: BTreeMap<ValueId, Vec<&Operation>> = BTreeMap::new();
-    if matches!(context.plan.workload, Model::Mutex | Model::Queue) {
+    let spec = context.plan.workload.spec();
+    if spec.session == SessionState::Lock || spec.readback == Readback::Drain {
         for operation in &context.history.asked.operations {
             by_key.entry(operation.key).or_default().push(operation);
         }
     }
     let keys = by_key.into_iter().map(|(key, operations)| {
-        let (mut served, mut unserved) = match context.plan.workload {
-            Model::Mutex => of_lock(context, &operations),
+        let (mut served, mut unserved) = match spec.session {
+            SessionState::Lock => of_lock(context, &operations),
             _ => of_queue(&operations),
         };
         served.retain(|operation| !context.workload.is_final(operation));

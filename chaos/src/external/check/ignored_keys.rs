@@ -16,7 +16,7 @@ use crate::check::spec::Timing;
 use crate::saved::result::{CheckId, CheckResult, ReasonCode};
 use crate::system::Claim;
 use crate::workload::interner::ValueId;
-use crate::workload::{Model, Workload};
+use crate::workload::{ModelExt, Readback, Workload};
 
 /// Keys count as ignored from this fraction of the foreign elements that a shared collection would return.
 const MIN_FRACTION: f64 = 0.25;
@@ -157,7 +157,7 @@ fn keeps_keys_apart(context: &Context, written: &HashSet<(ValueId, ValueId)>) ->
             .product()
     };
     let reads: Vec<&Operation> = reads.into_iter().filter(|read| read.is_ok()).collect();
-    if context.plan.workload == Model::Queue {
+    if context.plan.workload.spec().readback == Readback::Drain {
         let mut streak = 1.0;
         // A long history has more chances of a lucky streak.
         return reads.iter().any(|read| {

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use paxosctl_judge::workloads::{Checked, Model, Operation};
+use paxosctl_judge::workloads::{Checked, Operation};
 
 use super::context::Context;
 use crate::saved::result::{CheckId, Loss};
@@ -17,10 +17,7 @@ pub(super) fn find(context: &Context, checked: &Checked) -> Option<Loss> {
         && checked.undecided.is_empty()
         // The writes that a restore undid would count as survivors.
         && context.restores().is_empty()
-        && matches!(
-            context.workload.model,
-            Model::Set | Model::Log | Model::Queue
-        );
+        && context.workload.model.is_collection();
     let impact = checked
         .impact()
         .filter(|it| is_applicable && !it.amount.is_lower_bound)?;

@@ -58,7 +58,7 @@ use crate::saved::result::ReasonCode::{
 };
 use crate::saved::result::{CheckId, CheckResult, Conclusion, OpDamage, Outcome, RunResult};
 use crate::system::Claim;
-use crate::workload::{Model, Workload};
+use crate::workload::{Model, ModelExt, SessionState, Workload};
 
 /// Checks a run against its plan.
 pub fn judge(history: &OpHistory, plan: &Plan) -> RunResult {
@@ -188,7 +188,7 @@ pub fn judge_context(context: &Context) -> RunResult {
 fn final_reads_end_us(context: &Context) -> Option<u64> {
     let operations = context.history.asked.operations.iter().rev();
     let polls = operations.take_while(|it| {
-        context.plan.workload == Model::Watch
+        context.plan.workload.spec().session == SessionState::Watches
             && it.function == OpKind::Poll
             && context.workload.is_final(it)
     });
@@ -320,8 +320,7 @@ fn workload(context: &Context) -> Vec<CheckResult> {
         return checks;
     }
     let mut found = operations(context, &Workload::Planned(model)).into_iter();
-    // Logs and counters only grow, and a load keeps some elements of a set, so their data spans each later fault.
-    if matches!(model, Model::Register | Model::RwRegister | Model::Queue) {
+    if model.spec().checks.replaces_data {
         checks.extend(
             found
                 .next()
@@ -339,10 +338,10 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
     if let Some(check) = ignored_keys::check(context) {
         return vec![check];
     }
-    if workload.model() == Model::Watch {
+    if workload.model().spec().session == SessionState::Watches {
         return watch::check(context);
     }
-    let has_consumers = workload.model() == Model::Stream
+    let has_consumers = workload.model().spec().session == SessionState::Consumer
         && context.plan.system.maelstrom().is_none()
         && !workloads::kafka::has_positioned_polls(&context.history.asked);
     let check_view = |view: &workloads::Context| match context.claim {

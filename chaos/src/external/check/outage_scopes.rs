@@ -14,8 +14,8 @@ use super::{idle_keys, services};
 use crate::check::Gap;
 use crate::check::outages::{Evidence, Limit, Sampling, Scope, Wait, join};
 use crate::saved::history::Phase;
-use crate::workload::Model;
 use crate::workload::interner::ValueId;
+use crate::workload::{ModelExt, SessionState};
 
 /// The phrase by which a client declares that a `cas` found another value.
 const MISMATCH: &str = "cas mismatch";
@@ -63,7 +63,7 @@ pub(super) fn evidence(context: &Context, limit: Limit, exempt: &[(u64, u64)]) -
     };
     let mut scopes = vec![collector.system()];
     scopes.extend(collector.clients());
-    if context.is_sharded() || context.plan.workload == Model::Commands {
+    if context.is_sharded() || context.plan.workload.spec().runs_commands {
         scopes.extend(collector.keys());
     }
     if !context.plan.expect.omits(limit.check().name()) {
@@ -117,7 +117,9 @@ fn refusable_from_us(context: &Context, limit: Limit, operations: &[&Operation])
         .injections
         .iter()
         .all(|it| it.healed_us() < Some(acked_us));
-    (limit.is_for_recoveries && context.plan.workload == Model::Mutex && has_recovered)
+    (limit.is_for_recoveries
+        && context.plan.workload.spec().session == SessionState::Lock
+        && has_recovered)
         .then_some(acked_us)
 }
 
@@ -377,8 +379,8 @@ impl Collector<'_> {
                     None => return None,
                 };
                 let key = sanitize(&values.display_plain(key, MAX_CHARS));
-                let subject = match (context.plan.workload, is_write) {
-                    (Model::Commands, _) => format!("the load command {key} did not succeed"),
+                let subject = match (context.plan.workload.spec().runs_commands, is_write) {
+                    (true, _) => format!("the load command {key} did not succeed"),
                     (_, true) => format!("no write to the key {key} was acknowledged"),
                     (_, false) => format!("no read of the key {key} was acknowledged"),
                 };
@@ -394,8 +396,8 @@ impl Collector<'_> {
         let (context, values) = (self.context, &self.context.history.asked.values);
         let scopes = idle_keys::find(context).into_iter().map(|idle| {
             let key = sanitize(&values.display_plain(idle.key, MAX_CHARS));
-            let subject = match context.plan.workload {
-                Model::Mutex => format!("the free lock {key} was not granted"),
+            let subject = match context.plan.workload.spec().session {
+                SessionState::Lock => format!("the free lock {key} was not granted"),
                 _ if idle.key.is_null() => "no waiting element was delivered".to_owned(),
                 _ => format!("no waiting element of {key} was delivered"),
             };

@@ -8,7 +8,7 @@ use paxosctl_text::{count, sanitize};
 
 use super::context::Context;
 use super::error_rate::MAX_CHARS;
-use crate::workload::Model;
+use crate::workload::{ModelExt, Readback};
 
 /// The reason that acknowledged operations cannot be verified; `None` if any response observes them.
 pub(super) fn no_reads_reason(context: &Context) -> Option<String> {
@@ -56,7 +56,7 @@ pub(super) fn unanswered_final_reads(context: &Context) -> Option<String> {
 /// the final reads of very many keys may just run out of time.
 pub(super) fn unread_registers(context: &Context) -> Option<String> {
     let workload = &context.workload;
-    if context.plan.workload != Model::Register || !workload.is_linearizable() {
+    if context.plan.workload.spec().readback != Readback::Key || !workload.is_linearizable() {
         return None;
     }
     let history = &context.history.asked;

@@ -17,7 +17,7 @@ use crate::saved::result::{
 };
 use crate::system::tracked_key;
 use crate::under_test::NodeChange;
-use crate::workload::{Model, Outcome};
+use crate::workload::{ModelExt, Outcome, SessionState};
 
 /// Limit on the servers listed in a client's route.
 const MAX_ROUTE_LENGTH: usize = 20;
@@ -95,13 +95,14 @@ pub(super) fn leader_keys(context: &Context, groups: &[GroupRow]) -> BTreeMap<St
 pub(super) fn traffic(context: &Context) -> TrafficSummary {
     let sorted = context.latencies();
     let gap = context.gaps.longest;
-    let may_be_stale = context.plan.workload == Model::Set && !context.workload.is_linearizable();
+    let may_be_stale = context.plan.workload.spec().checks.has_stable_latency
+        && !context.workload.is_linearizable();
     let mut traffic = TrafficSummary {
         latency: latency(&sorted),
         longest_gap_us: gap.map(|gap| gap.length_us()),
         longest_gap_at_us: gap.map(|gap| gap.from_us),
         stable: may_be_stale.then(|| stable(context)).flatten(),
-        counts_commands: context.plan.workload == Model::Commands,
+        counts_commands: context.plan.workload.spec().runs_commands,
         ..TrafficSummary::default()
     };
     for operation in context.own_ops() {
@@ -139,7 +140,7 @@ pub(super) fn traffic(context: &Context) -> TrafficSummary {
 pub(super) fn is_read(context: &Context, operation: &Operation) -> bool {
     match operation.function {
         OpKind::Read | OpKind::Poll => true,
-        OpKind::Txn if context.plan.workload == Model::Stream => {
+        OpKind::Txn if context.plan.workload.spec().session == SessionState::Consumer => {
             let steps = context.history.asked.values.json(operation.value);
             kafka::sent_keys(&steps).next().is_none()
         }

@@ -13,7 +13,7 @@ use crate::check::Findings;
 use crate::saved::history::micros;
 use crate::saved::record::{ErrorCount, Fact, LastingErrors, Retries, Service, StuckClient};
 use crate::saved::result::{ReasonCode, Violation};
-use crate::workload::Model;
+use crate::workload::ModelExt;
 
 /// The retries of the closing phase, each with the time at which they ended.
 pub(super) fn retries<'a>(context: &Context<'a>) -> impl Iterator<Item = (u64, &'a Retries)> {
@@ -151,7 +151,7 @@ fn describe(context: &Context, service: &Service) -> Option<(String, Option<Stri
         Service::Key {
             key: Json::Object(sides),
             ..
-        } if context.plan.workload == Model::Bank => {
+        } if context.plan.workload.spec().has(OpKind::Transfer) => {
             let (side, account) = sides.iter().next()?;
             sanitize(&format!(
                 "no transfer {side} account {account} was answered"

@@ -10,7 +10,7 @@ use super::{error_rate, rows, services};
 use crate::saved::history::Phase;
 use crate::saved::record::{Retries, Service};
 use crate::saved::result::WriteStall;
-use crate::workload::Model;
+use crate::workload::{ModelExt, SessionState};
 
 /// Fewer failed writes, or a shorter period, are ordinary errors.
 const MIN_ATTEMPTS: usize = 3;
@@ -37,7 +37,7 @@ pub(super) fn has_closing_write(context: &Context) -> bool {
     };
     let mut commands = (context.circumstances.commands.iter()).flat_map(|all| &all.tallies);
     servers.any(|server| server.write.after)
-        || (context.plan.workload == Model::Commands
+        || (context.plan.workload.spec().runs_commands
             && commands.any(|tally| tally.role.is_load() && tally.has_final_success))
         || services::retries(context).any(|(_, retries)| has_recovered(retries))
 }
@@ -89,7 +89,7 @@ pub(super) fn is_write(context: &Context, operation: &Operation) -> bool {
     let values = &context.history.asked.values;
     match operation.function {
         OpKind::Cas | OpKind::Dequeue | OpKind::Acquire | OpKind::Release => false,
-        OpKind::Txn if context.plan.workload != Model::Stream => {
+        OpKind::Txn if context.plan.workload.spec().session != SessionState::Consumer => {
             steps(&context.workload, operation).any(|(name, ..)| !values.is(name, &"r".into()))
         }
         _ => !rows::is_read(context, operation),

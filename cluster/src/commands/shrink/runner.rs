@@ -13,9 +13,7 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::emit::unseeded;
 use paxosctl_engine::saved::history::Line;
 use paxosctl_engine::saved::record::{Fact, FailureKind, Record};
-use paxosctl_engine::saved::result::{
-    CheckResult, InconclusiveCause, Outcome, RunResult, Verdict,
-};
+use paxosctl_engine::saved::result::{CheckResult, InconclusiveCause, Outcome, RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_search::shrink::flaky::{Runner, Signature, Trace, Trial, reseeded, run_all};
 

@@ -26,7 +26,7 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::result::{CheckId, CheckResult, Outcome, RunResult, Verdict};
 use paxosctl_engine::system::{Claim, Release};
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::ModelExt;
 use recovery::with_traffic_until_settled;
 
 /// A run with fewer acknowledged writes proves nothing.
@@ -37,7 +37,7 @@ const MIN_ACKNOWLEDGED: u64 = 5;
 fn has_traffic(trial: &Trial, result: &RunResult) -> bool {
     let holds = |check: &CheckResult| check.outcome == Outcome::Holds;
     result.traffic.acked >= MIN_ACKNOWLEDGED
-        || (trial.candidate.workload == Model::Commands
+        || (trial.candidate.workload.spec().runs_commands
             && result.check(CheckId::Traffic).is_some_and(holds))
 }
 

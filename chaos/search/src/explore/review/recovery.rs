@@ -27,7 +27,7 @@ use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::result::{
     CheckId, CheckResult, InconclusiveCause, Outcome, ReasonCode, RunResult,
 };
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::{ModelExt, SessionState};
 
 /// The paces of traffic after a heal in which an acknowledgement is usual.
 const USUAL_PACES: f64 = 3.0;
@@ -203,7 +203,7 @@ impl Explorer {
             let name = &trial.name;
             (self.report).add_note(format!("the final reads of {name} were incomplete"));
         }
-        if trial.candidate.workload == Model::Commands && self.profile.subject.has_long_load() {
+        if trial.candidate.workload.spec().runs_commands && self.profile.subject.has_long_load() {
             // Nothing else shows whether a long load was served again.
             let reason = result.check(CheckId::Traffic).and_then(CheckResult::reason);
             let is_unanswered = reason == Some(ReasonCode::LoadIneffective);
@@ -302,7 +302,8 @@ impl Explorer {
 /// The chat's clients retry until the end, and its checks require their acknowledgements. A lock may stay taken for good
 /// after an indeterminate acquisition. A run repeats its load commands until they succeed again.
 fn may_fall_silent(trial: &Trial, result: &RunResult) -> bool {
-    result.is_chat() || matches!(trial.candidate.workload, Model::Mutex | Model::Commands)
+    let spec = trial.candidate.workload.spec();
+    result.is_chat() || spec.session == SessionState::Lock || spec.runs_commands
 }
 
 /// Whether the final reads were incomplete.
