@@ -212,3 +212,26 @@ impl SearchProfile {
         plain_write: None,
     };
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workload::ModelExt;
+
+    #[test]
+    fn each_declaration_agrees_with_its_model() {
+        for model in Model::describable().chain([Model::Echo, Model::Commands]) {
+            let spec = model.spec();
+            assert_eq!(spec.model, model);
+            let mixed: Vec<OpKind> = spec.default_mix.iter().map(|(kind, _)| *kind).collect();
+            assert_eq!(mixed, model.functions());
+            assert!(
+                spec.operations().starts_with(model.functions()),
+                "{model:?}"
+            );
+            let deletion = spec.operations().iter().find(|kind| kind.is_deletion());
+            assert_eq!(deletion.copied(), model.deletion());
+            assert_eq!(spec.readback == Readback::Transaction, model.has_steps());
+        }
+    }
+}
