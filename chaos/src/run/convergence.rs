@@ -13,7 +13,7 @@ use paxosctl_judge::workloads::{
 };
 use serde_json::Value as Json;
 
-use crate::check::spec::{CheckSpec, Subject, Timing};
+use crate::check::spec::{CheckId, Subject, Timing};
 use crate::plan::Plan;
 use crate::run::restores;
 use crate::saved::history::{ActionLine, injections};
@@ -47,7 +47,7 @@ pub(super) struct Convergence {
 /// Anomalies of a round that lag can explain.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Lag {
-    /// The violated checks.
+    /// The names of the violated checks.
     pub checks: Vec<&'static str>,
     /// Digest of the values read. It stays the same while no replica makes progress.
     pub digest: u64,
@@ -188,17 +188,20 @@ impl Convergence {
             Vec::from_iter(found.into_iter().map(Checked::into_findings))
         };
         let found = judge(&|view| workloads::check(view, &Workload::Planned(self.model)));
-        let is_open =
-            |found: &Findings| found.property == "lost" && found.verdict() == Verdict::Undecided;
+        let is_open = |found: &Findings| {
+            CheckId::named(found.property) == CheckId::Lost && found.verdict() == Verdict::Undecided
+        };
         let is_decided = !found.iter().any(is_open);
         let mut checks = violated(found);
         if readback == Readback::Partition {
             // A partition's new leader may report an end that lags. No other check depends on that end.
-            return (checks.contains(&"lost") && !checks.contains(&"invented")).then(|| Lag {
-                checks: vec!["lost"],
-                is_indeterminate: false,
-                digest: self.sum_of_ends(),
-            });
+            return (checks.contains(&CheckId::Lost) && !checks.contains(&CheckId::Invented)).then(
+                || Lag {
+                    checks: vec![CheckId::Lost.name()],
+                    is_indeterminate: false,
+                    digest: self.sum_of_ends(),
+                },
+            );
         }
         // Session claims do not order writes by time. Their checkers cost more, so they come second.
         if let Claim::Ordered(order) = self.claim
@@ -207,20 +210,20 @@ impl Convergence {
             checks = violated(judge(&|view| workloads::check_sessions(view, order)));
         }
         // The history of a round has no sessions, so a session check proves nothing here.
-        let is_conclusive = |check: &&str| {
-            let spec = CheckSpec::named(check);
+        let is_conclusive = |check: &CheckId| {
+            let spec = check.spec();
             (spec.subject, spec.timing) == (Subject::Data, Timing::Untimed)
         };
         // A queue's rounds are never discarded.
         if readback != Readback::Drain && checks.iter().any(is_conclusive) {
             return None;
         }
-        checks.retain(|check| CheckSpec::named(check).timing == Timing::Lag);
+        checks.retain(|check| check.spec().timing == Timing::Lag);
         let is_indeterminate =
             checks.is_empty() && is_decided && workloads::final_reads_differ(&context);
-        checks.extend(is_indeterminate.then_some("agreement"));
+        checks.extend(is_indeterminate.then_some(CheckId::Agreement));
         (!checks.is_empty()).then(|| Lag {
-            checks,
+            checks: checks.into_iter().map(CheckId::name).collect(),
             is_indeterminate,
             digest: self.digest(),
         })
@@ -286,7 +289,7 @@ impl Convergence {
             .filter(|&revision| revision < due)
             .reduce(u64::wrapping_add)?;
         reads.iter().all(is_past_state).then(|| Lag {
-            checks: vec!["lost"],
+            checks: vec![CheckId::Lost.name()],
             is_indeterminate: false,
             digest,
         })
@@ -327,8 +330,10 @@ impl Convergence {
     }
 }
 
-fn violated(found: Vec<Findings>) -> Vec<&'static str> {
+fn violated(found: Vec<Findings>) -> Vec<CheckId> {
     let found = found.into_iter();
     let violated = found.filter(|found| found.verdict() == Verdict::Violated);
-    violated.map(|found| found.property).collect()
+    violated
+        .map(|found| CheckId::named(found.property))
+        .collect()
 }

@@ -4,7 +4,8 @@ use paxosctl_judge::txn::{Anomaly, Level};
 use paxosctl_judge::workloads::{Guarantee, SessionOrder};
 use serde::{Deserialize, Serialize};
 
-use crate::workload::{Model, ModelExt, SessionState};
+use crate::check::spec::CheckId;
+use crate::workload::{DecidingChecks, Model, ModelExt, SessionState};
 
 /// The guarantee that a system promises its clients, and is checked against.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,6 +84,27 @@ impl Claim {
             Claim::Ordered(_) => SessionOrder::supports(model),
             Claim::AtLeastOnce => model.spec().stores_elements(),
             Claim::Fenced => model.spec().session == SessionState::Lock,
+        }
+    }
+
+    /// The checks that decide this claim about a workload. At least one of them must make a comparison.
+    pub(crate) fn deciding_checks(self, model: Model) -> Vec<CheckId> {
+        let (linearizable, weaker) = match model.spec().deciding_checks {
+            DecidingChecks::Fixed(checks) => return checks.to_vec(),
+            DecidingChecks::ByClaim {
+                linearizable,
+                weaker,
+            } => (linearizable, weaker),
+        };
+        match self {
+            Claim::Linearizable => linearizable.to_vec(),
+            Claim::Ordered(SessionOrder::Session) => Guarantee::ALL
+                .map(|guarantee| CheckId::named(guarantee.as_str()))
+                .to_vec(),
+            Claim::Ordered(order) => vec![CheckId::named(order.as_str())],
+            Claim::Durable | Claim::AtLeastOnce | Claim::Fenced | Claim::Isolation(_) => {
+                weaker.to_vec()
+            }
         }
     }
 

@@ -6,9 +6,10 @@ use rand::RngExt;
 use serde_json::{Value as Json, json};
 
 use super::{
-    ACCOUNTS, Argument, CheckProfile, ExpectedResponse, Model, OpGenerator, OpKind, Operation,
-    Readback, SmokeOp, SmokeTest, WorkloadSpec,
+    ACCOUNTS, Argument, CheckProfile, DecidingChecks, ExpectedResponse, Model, OpGenerator, OpKind,
+    Operation, Readback, SmokeOp, SmokeTest, WorkloadSpec,
 };
+use crate::check::spec::CheckId;
 
 pub(super) static BANK: WorkloadSpec = WorkloadSpec {
     argument: Argument {
@@ -26,6 +27,7 @@ pub(super) static BANK: WorkloadSpec = WorkloadSpec {
         Model::Bank,
         &[(OpKind::Read, 1), (OpKind::Transfer, 1)],
         Readback::Sum,
+        DecidingChecks::Fixed(&[CheckId::Total]),
     )
 };
 

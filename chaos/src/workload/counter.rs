@@ -4,9 +4,10 @@ use rand::RngExt;
 use serde_json::{Value as Json, json};
 
 use super::{
-    Argument, ExpectedResponse, Model, OpGenerator, OpKind, ProbeWrite, Readback, SearchProfile,
-    SmokeTest, WorkloadSpec,
+    Argument, DecidingChecks, ExpectedResponse, Model, OpGenerator, OpKind, ProbeWrite, Readback,
+    SearchProfile, SmokeTest, WorkloadSpec,
 };
+use crate::check::spec::CheckId;
 
 pub(super) static COUNTER: WorkloadSpec = WorkloadSpec {
     has_single_key: true,
@@ -25,6 +26,10 @@ pub(super) static COUNTER: WorkloadSpec = WorkloadSpec {
         Model::Counter,
         &[(OpKind::Read, 1), (OpKind::Add, 1)],
         Readback::Sum,
+        DecidingChecks::ByClaim {
+            linearizable: &[CheckId::Stale, CheckId::Lost],
+            weaker: &[CheckId::Lost],
+        },
     )
 };
 

@@ -3,9 +3,10 @@
 use serde_json::json;
 
 use super::{
-    Argument, DEFAULT_KEYS, Model, OpKind, ProbeWrite, Readback, SearchProfile, SmokeTest,
-    WorkloadSpec,
+    Argument, DEFAULT_KEYS, DecidingChecks, Model, OpKind, ProbeWrite, Readback, SearchProfile,
+    SmokeTest, WorkloadSpec,
 };
+use crate::check::spec::CheckId;
 
 pub(super) static LIST_APPEND: WorkloadSpec = WorkloadSpec {
     default_keys: DEFAULT_KEYS,
@@ -20,5 +21,6 @@ pub(super) static LIST_APPEND: WorkloadSpec = WorkloadSpec {
         Model::ListAppend,
         &[(OpKind::Txn, 1)],
         Readback::Transaction,
+        DecidingChecks::Fixed(&[CheckId::Isolation]),
     )
 };

@@ -5,8 +5,10 @@
 use serde_json::json;
 
 use super::{
-    ExpectedResponse, Model, OpKind, ProbeWrite, Readback, SearchProfile, SmokeTest, WorkloadSpec,
+    DecidingChecks, ExpectedResponse, Model, OpKind, ProbeWrite, Readback, SearchProfile,
+    SmokeTest, WorkloadSpec,
 };
+use crate::check::spec::CheckId;
 
 pub(super) static LOG: WorkloadSpec = WorkloadSpec {
     probe: Some(ProbeWrite::Element(OpKind::Append)),
@@ -20,6 +22,10 @@ pub(super) static LOG: WorkloadSpec = WorkloadSpec {
         Model::Log,
         &[(OpKind::Read, 1), (OpKind::Append, 20)],
         Readback::Collection,
+        DecidingChecks::ByClaim {
+            linearizable: &[CheckId::Linearizable],
+            weaker: &[CheckId::Lost],
+        },
     )
 };
 

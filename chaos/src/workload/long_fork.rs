@@ -5,9 +5,10 @@ use rand::RngExt;
 use serde_json::{Value as Json, json};
 
 use super::{
-    Argument, CheckProfile, Model, OpGenerator, OpKind, ProbeWrite, Readback, SmokeTest,
-    WorkloadSpec,
+    Argument, CheckProfile, DecidingChecks, Model, OpGenerator, OpKind, ProbeWrite, Readback,
+    SmokeTest, WorkloadSpec,
 };
+use crate::check::spec::CheckId;
 
 /// Number of keys that are read together.
 const GROUP_SIZE: u64 = 4;
@@ -23,7 +24,12 @@ pub(super) static LONG_FORK: WorkloadSpec = WorkloadSpec {
         allows_stale_reads: true,
         ..CheckProfile::DEFAULT
     },
-    ..WorkloadSpec::new(Model::LongFork, &[(OpKind::Txn, 1)], Readback::Transaction)
+    ..WorkloadSpec::new(
+        Model::LongFork,
+        &[(OpKind::Txn, 1)],
+        Readback::Transaction,
+        DecidingChecks::Fixed(&[CheckId::LongFork]),
+    )
 };
 
 /// Writes the next key, or reads the group of the latest key, where writes are in flight.

@@ -35,7 +35,7 @@ pub use paxosctl_judge::interner;
 pub use paxosctl_judge::workloads::{ACCOUNTS, JepsenWorkload, Model, OpKind, Outcome, Workload};
 pub use smoke::{ExpectedResponse, SmokeOp, SmokeTest};
 use spec::{Argument, CheckProfile, SearchProfile};
-pub(crate) use spec::{DEFAULT_KEYS, ProbeWrite};
+pub(crate) use spec::{DEFAULT_KEYS, DecidingChecks, ProbeWrite};
 pub use spec::{Readback, SessionState, WorkloadSpec};
 
 /// Links a [`Model`], which the judge's crate defines, to its declaration.

@@ -1,8 +1,10 @@
 //! The `mutex` workload: each session repeatedly acquires a lock, optionally with a fencing token, and releases it.
 
 use super::{
-    CheckProfile, Model, OpKind, Readback, SessionState, SmokeOp, SmokeTest, WorkloadSpec,
+    CheckProfile, DecidingChecks, Model, OpKind, Readback, SessionState, SmokeOp, SmokeTest,
+    WorkloadSpec,
 };
+use crate::check::spec::CheckId;
 
 pub(super) static MUTEX: WorkloadSpec = WorkloadSpec {
     session: SessionState::Lock,
@@ -18,6 +20,10 @@ pub(super) static MUTEX: WorkloadSpec = WorkloadSpec {
         Model::Mutex,
         &[(OpKind::Acquire, 1), (OpKind::Release, 1)],
         Readback::None,
+        DecidingChecks::ByClaim {
+            linearizable: &[CheckId::Exclusive],
+            weaker: &[CheckId::Fencing],
+        },
     )
 };
 

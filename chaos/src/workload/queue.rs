@@ -1,9 +1,10 @@
 //! The `queue` workload: `enqueue` unique elements, and `dequeue` each of them once.
 
 use super::{
-    CheckProfile, ExpectedResponse, Model, OpKind, ProbeWrite, Readback, SearchProfile, SmokeOp,
-    SmokeTest, WorkloadSpec,
+    CheckProfile, DecidingChecks, ExpectedResponse, Model, OpKind, ProbeWrite, Readback,
+    SearchProfile, SmokeOp, SmokeTest, WorkloadSpec,
 };
+use crate::check::spec::CheckId;
 
 pub(super) static QUEUE: WorkloadSpec = WorkloadSpec {
     probe: Some(ProbeWrite::Element(OpKind::Enqueue)),
@@ -20,6 +21,10 @@ pub(super) static QUEUE: WorkloadSpec = WorkloadSpec {
         Model::Queue,
         &[(OpKind::Enqueue, 1), (OpKind::Dequeue, 1)],
         Readback::Drain,
+        DecidingChecks::ByClaim {
+            linearizable: &[CheckId::Stale, CheckId::Lost],
+            weaker: &[CheckId::Lost],
+        },
     )
 };
 

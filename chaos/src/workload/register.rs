@@ -3,9 +3,10 @@
 use serde_json::json;
 
 use super::{
-    CheckProfile, DEFAULT_KEYS, ExpectedResponse, Model, OpKind, ProbeWrite, Readback,
-    SearchProfile, SmokeOp, SmokeTest, WorkloadSpec,
+    CheckProfile, DEFAULT_KEYS, DecidingChecks, ExpectedResponse, Model, OpKind, ProbeWrite,
+    Readback, SearchProfile, SmokeOp, SmokeTest, WorkloadSpec,
 };
+use crate::check::spec::CheckId;
 
 pub(super) static REGISTER: WorkloadSpec = WorkloadSpec {
     extended_operations: Some(&[OpKind::Read, OpKind::Write, OpKind::Cas, OpKind::Delete]),
@@ -25,6 +26,10 @@ pub(super) static REGISTER: WorkloadSpec = WorkloadSpec {
         Model::Register,
         &[(OpKind::Read, 2), (OpKind::Write, 2), (OpKind::Cas, 1)],
         Readback::Key,
+        DecidingChecks::ByClaim {
+            linearizable: &[CheckId::Linearizable],
+            weaker: &[CheckId::Lost],
+        },
     )
 };
 

@@ -3,9 +3,10 @@
 use serde_json::json;
 
 use super::{
-    Argument, CheckProfile, DEFAULT_KEYS, Model, OpKind, ProbeWrite, Readback, SearchProfile,
-    SmokeTest, WorkloadSpec,
+    Argument, CheckProfile, DEFAULT_KEYS, DecidingChecks, Model, OpKind, ProbeWrite, Readback,
+    SearchProfile, SmokeTest, WorkloadSpec,
 };
+use crate::check::spec::CheckId;
 
 pub(super) static RW_REGISTER: WorkloadSpec = WorkloadSpec {
     default_keys: DEFAULT_KEYS,
@@ -24,5 +25,6 @@ pub(super) static RW_REGISTER: WorkloadSpec = WorkloadSpec {
         Model::RwRegister,
         &[(OpKind::Txn, 1)],
         Readback::Transaction,
+        DecidingChecks::Fixed(&[CheckId::Isolation]),
     )
 };

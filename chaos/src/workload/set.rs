@@ -5,9 +5,10 @@
 use serde_json::json;
 
 use super::{
-    CheckProfile, ExpectedResponse, Model, OpKind, ProbeWrite, Readback, SearchProfile, SmokeTest,
-    WorkloadSpec,
+    CheckProfile, DecidingChecks, ExpectedResponse, Model, OpKind, ProbeWrite, Readback,
+    SearchProfile, SmokeTest, WorkloadSpec,
 };
+use crate::check::spec::CheckId;
 
 pub(super) static SET: WorkloadSpec = WorkloadSpec {
     extended_operations: Some(&[OpKind::Read, OpKind::Add, OpKind::Remove]),
@@ -26,6 +27,10 @@ pub(super) static SET: WorkloadSpec = WorkloadSpec {
         Model::Set,
         &[(OpKind::Read, 1), (OpKind::Add, 20)],
         Readback::Collection,
+        DecidingChecks::ByClaim {
+            linearizable: &[CheckId::Linearizable, CheckId::Removals],
+            weaker: &[CheckId::Lost, CheckId::Removals],
+        },
     )
 };
 

@@ -8,6 +8,7 @@ use paxosctl_judge::txn;
 use serde_json::Value as Json;
 
 use super::{Model, OpGenerator, OpKind, Operation, SmokeTest};
+use crate::check::spec::CheckId;
 
 /// The number of keys of a load that spreads over several, unless the plan sets it.
 pub(crate) const DEFAULT_KEYS: u32 = 10;
@@ -38,6 +39,7 @@ pub struct WorkloadSpec {
     pub smoke_test: fn() -> SmokeTest,
     /// The reason that `paxosctl crash` refuses the workload, with a remedy.
     pub crash_obstacle: Option<&'static str>,
+    pub(crate) deciding_checks: DecidingChecks,
     pub checks: CheckProfile,
     pub search: SearchProfile,
 }
@@ -103,6 +105,18 @@ pub enum ProbeWrite {
     WriteOnceTransaction,
 }
 
+/// The checks that decide a claim about the workload. A run cannot pass unless one of them made a comparison.
+#[derive(Debug)]
+pub(crate) enum DecidingChecks {
+    /// The same checks under every claim.
+    Fixed(&'static [CheckId]),
+    /// A session claim is decided by the checks of its guarantees instead.
+    ByClaim {
+        linearizable: &'static [CheckId],
+        weaker: &'static [CheckId],
+    },
+}
+
 /// What the checks of a run need to know beyond the judge's findings.
 #[derive(Debug)]
 pub struct CheckProfile {
@@ -131,6 +145,7 @@ impl WorkloadSpec {
         model: Model,
         default_mix: &'static [(OpKind, u32)],
         readback: Readback,
+        deciding_checks: DecidingChecks,
     ) -> WorkloadSpec {
         WorkloadSpec {
             model,
@@ -146,6 +161,7 @@ impl WorkloadSpec {
             probe: None,
             smoke_test: SmokeTest::of_empty_read,
             crash_obstacle: None,
+            deciding_checks,
             checks: CheckProfile::DEFAULT,
             search: SearchProfile::DEFAULT,
         }

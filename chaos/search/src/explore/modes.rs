@@ -12,6 +12,7 @@ use super::review::Recorded;
 use super::subject::Subject;
 use super::summary::evidence::ModeStatus;
 use super::trial::{Attempt, Purpose, Trial};
+use paxosctl_engine::check::spec::CheckId;
 use paxosctl_engine::saved::history::Line;
 use paxosctl_engine::saved::result::{Outcome, RunResult};
 use paxosctl_engine::system::{Claim, Description};
@@ -184,7 +185,8 @@ impl Explorer {
         // A client without notifications ignores the request, so its polls succeed.
         let lacks_progress = trial.candidate.mode == Mode::Progress
             && self.is_probe(trial)
-            && (result.check("watch-progress")).is_some_and(|it| it.outcome == Outcome::NotJudged);
+            && (result.check(CheckId::WatchProgress))
+                .is_some_and(|it| it.outcome == Outcome::NotJudged);
         let reason = match lacks_progress {
             true => "no progress notification arrived".to_owned(),
             false => self.screenings.unserved.remove(&trial.name)?,

@@ -7,9 +7,10 @@ use serde_json::{Value as Json, json};
 
 use super::smoke::PARTITION;
 use super::{
-    CheckProfile, DEFAULT_KEYS, ExpectedResponse, Model, OpKind, Operation, ProbeWrite, Readback,
-    SearchProfile, SessionState, SmokeOp, SmokeTest, WorkloadSpec,
+    CheckProfile, DEFAULT_KEYS, DecidingChecks, ExpectedResponse, Model, OpKind, Operation,
+    ProbeWrite, Readback, SearchProfile, SessionState, SmokeOp, SmokeTest, WorkloadSpec,
 };
+use crate::check::spec::CheckId;
 pub use generator::{KafkaGenerator, KafkaOptions};
 
 pub(super) static KAFKA: WorkloadSpec = WorkloadSpec {
@@ -34,6 +35,7 @@ pub(super) static KAFKA: WorkloadSpec = WorkloadSpec {
         Model::Stream,
         &[(OpKind::Send, 1), (OpKind::Poll, 1)],
         Readback::Partition,
+        DecidingChecks::Fixed(&[CheckId::Offsets]),
     )
 };
 

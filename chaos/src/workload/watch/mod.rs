@@ -14,9 +14,10 @@ mod protocol;
 use serde_json::{Value as Json, json};
 
 use super::{
-    CheckProfile, DEFAULT_KEYS, ExpectedResponse, Model, OpKind, Operation, ProbeWrite, Readback,
-    SearchProfile, SessionState, SmokeOp, SmokeTest, WorkloadSpec,
+    CheckProfile, DEFAULT_KEYS, DecidingChecks, ExpectedResponse, Model, OpKind, Operation,
+    ProbeWrite, Readback, SearchProfile, SessionState, SmokeOp, SmokeTest, WorkloadSpec,
 };
+use crate::check::spec::CheckId;
 pub use final_polls::{FinalPolls, LastAcks};
 pub use generator::{WatchGenerator, WatchOptions};
 pub use protocol::{Batch, Event, FinalMark, Poll, Snapshot, Watch, record};
@@ -43,6 +44,7 @@ pub(super) static WATCH: WorkloadSpec = WorkloadSpec {
         Model::Watch,
         &[(OpKind::Send, 10), (OpKind::Poll, 10), (OpKind::Read, 1)],
         Readback::Snapshot,
+        DecidingChecks::Fixed(&[CheckId::WatchGap]),
     )
 };
 

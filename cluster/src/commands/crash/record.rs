@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use paxosctl_engine::check::checker;
+use paxosctl_engine::check::spec::CheckId;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::run::{self as run_loop, RunOutcome};
 use paxosctl_engine::saved::history::{Line, Phase};
@@ -143,7 +144,7 @@ impl Recorder<'_> {
             may_lose,
         };
         let needed = needed_length(load_end(plan), &acked.write_acks(), min_writes, may_lose);
-        let traffic = result.check("traffic").map(|check| check.outcome);
+        let traffic = result.check(CheckId::Traffic).map(|check| check.outcome);
         let shortfall = match result.verdict {
             Verdict::Inconclusive => {
                 (run.shortfall).filter(|_| traffic == Some(Outcome::Inconclusive))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use paxosctl_engine::check::spec::CheckId;
 use paxosctl_engine::saved::result::{CheckResult, Conclusion, Damage, ReasonCode, Violation};
 use paxosctl_hosts::Condition;
 use paxosctl_judge::workloads::Amount;
@@ -11,8 +12,6 @@ use super::super::event_format::count;
 use crate::crash::{Cause, CrashFinding, Exploration, FailureKind, LossTest};
 use crate::redact::{mask, mask_all};
 
-/// The check's name.
-const POWER_CUTS: &str = "power-cuts";
 /// Maximum number of lost changes listed.
 const MAX_LOSSES_LISTED: usize = 5;
 /// Fewer crash states than this are inconclusive, unless there are no more.
@@ -34,7 +33,7 @@ impl Exploration {
                 sanitize(&mask(&file.to_string_lossy()))
             );
             let conclusion = Conclusion::Inconclusive(ReasonCode::DataOutsideDisk);
-            return CheckResult::new(POWER_CUTS, conclusion, evidence).with_comparisons(0);
+            return CheckResult::new(CheckId::PowerCuts, conclusion, evidence).with_comparisons(0);
         }
         let found = self.findings.iter().enumerate();
         let (whole, torn): (Vec<_>, Vec<_>) =
@@ -96,7 +95,7 @@ impl Exploration {
                 .into_iter()
                 .map(|(number, found)| found.violation(&reproduce_command(number)))
                 .collect(),
-            ..CheckResult::new(POWER_CUTS, conclusion, summary)
+            ..CheckResult::new(CheckId::PowerCuts, conclusion, summary)
         };
         // Each crash state counts as one comparison with the acknowledged operations.
         check.with_comparisons(tried).with_damage(damage)
@@ -222,7 +221,7 @@ impl CrashFinding {
             message += &format!("\n  | {line}");
         }
         Violation {
-            property: POWER_CUTS.into(),
+            property: CheckId::PowerCuts.name().into(),
             message,
             ..Violation::default()
         }
