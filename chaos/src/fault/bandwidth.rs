@@ -36,7 +36,10 @@ pub static BANDWIDTH: FaultKind = FaultKind {
     search: Some(SearchProfile {
         calibration_rank: 15,
         draw_rank: 15,
-        parameters: |draw| format!(", to: {}KB/s", draw.between(10.0, 200.0).round()),
+        parameters: |draw| {
+            let kilobytes = draw.between(10.0, 200.0).round() as u64;
+            vec![("to", ParamValue::ByteRate(kilobytes * 1000))]
+        },
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

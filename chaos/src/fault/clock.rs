@@ -51,8 +51,9 @@ pub static CLOCK: FaultKind = FaultKind {
         weight: 2,
         hits_all: false,
         parameters: |draw| {
-            let sign = if draw.rng.random_bool(0.5) { '-' } else { '+' };
-            format!(", jump: {sign}{}", draw.duration(2.0, 100.0))
+            let back = draw.rng.random_bool(0.5);
+            let by = draw.duration(2.0, 100.0);
+            vec![("jump", ParamValue::Jump { by, back })]
         },
         ..SearchProfile::DEFAULT
     }),

@@ -65,7 +65,10 @@ pub static DELAY: FaultKind = FaultKind {
         weight: 3,
         parameters: |draw| {
             let by = draw.seconds(0.05, 1.5);
-            format!(", by: {}, jitter: {}", millis(by), millis(by / 2.0))
+            vec![
+                ("by", ParamValue::Time(millis(by))),
+                ("jitter", ParamValue::Time(millis(by / 2.0))),
+            ]
         },
         ..SearchProfile::DEFAULT
     }),

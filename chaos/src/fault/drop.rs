@@ -5,7 +5,8 @@ use paxosctl_faults::link::LinkFault;
 use super::link_common::{KINDS, PROBABILITY, SIDE};
 use super::ports::PORT;
 use super::{
-    DefaultInRandom, FaultEffect, FaultGroup, FaultKind, SearchProfile, SelectorKind, SurvivesEntry,
+    DefaultInRandom, FaultEffect, FaultGroup, FaultKind, ParamValue, SearchProfile, SelectorKind,
+    SurvivesEntry,
 };
 
 pub static DROP: FaultKind = FaultKind {
@@ -24,7 +25,7 @@ pub static DROP: FaultKind = FaultKind {
         calibration_rank: 9,
         draw_rank: 9,
         weight: 2,
-        parameters: |draw| format!(", probability: {}%", draw.percent),
+        parameters: |draw| vec![("probability", ParamValue::percent(draw.percent))],
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

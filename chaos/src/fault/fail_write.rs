@@ -4,7 +4,8 @@ use paxosctl_faults::host::{HostFault, IoFault};
 
 use super::disk_common::{CLAIMED_BY_NAME, FILE, WITHOUT_FUSE};
 use super::{
-    FaultEffect, FaultGenerator, FaultKind, ParamSpec, ParamType, SearchProfile, SelectorKind,
+    FaultEffect, FaultGenerator, FaultKind, ParamSpec, ParamType, ParamValue, SearchProfile,
+    SelectorKind,
 };
 
 pub static FAIL_WRITE: FaultKind = FaultKind {
@@ -22,7 +23,10 @@ pub static FAIL_WRITE: FaultKind = FaultKind {
     synonyms: "write-error write-fault write-failure",
     survives: Some(CLAIMED_BY_NAME),
     search: Some(SearchProfile {
-        parameters: |draw| draw.pick(&[("", 2), (", probability: 30%", 1)]).to_owned(),
+        parameters: |draw| {
+            let percent = draw.pick(&[(100, 2), (30, 1)]);
+            vec![("probability", ParamValue::percent(percent))]
+        },
         ..SearchProfile::OPT_IN
     }),
     ..FaultKind::new(

@@ -83,7 +83,7 @@ impl FaultGenerator {
     }
 
     pub fn percent(&mut self, min: u32, max: u32) -> ParamValue {
-        ParamValue::Share(f64::from(self.rng.random_range(min..=max)) / 100.0)
+        ParamValue::percent(self.rng.random_range(min..=max))
     }
 
     /// A random duration in this range of milliseconds.

@@ -380,6 +380,14 @@ impl FaultSpec {
         FaultSpec::new(kind, Selector::Partition(partition))
     }
 
+    /// Sets a parameter that the kind declares.
+    pub fn with_param(mut self, key: &'static str, value: ParamValue) -> FaultSpec {
+        let is_declared = self.kind.keys.iter().any(|declared| declared.name == key);
+        assert!(is_declared, "`{}` has no `{key}`", self.kind.name);
+        self.params.set(key, value);
+        self
+    }
+
     pub fn effect(&self) -> FaultEffect {
         (self.kind.effect)(&self.params)
     }
@@ -392,6 +400,14 @@ impl FaultSpec {
             .iter()
             .filter_map(|key| Some((key, self.params.get(key.name)?)));
         params.filter(|(key, value)| key.default_value().as_ref() != Some(*value))
+    }
+
+    /// The name of the operator action that the fault runs.
+    pub fn action_name(&self) -> Option<&str> {
+        match self.params.get("step")? {
+            ParamValue::Text(name) => Some(name),
+            _ => None,
+        }
     }
 
     /// The files that the fault is limited to; `None` for the whole disk.

@@ -2,10 +2,12 @@
 //!
 //! The wall clock drifts as under `clock`. So do the monotonic clock and every timeout, on which leases rely.
 
+use paxosctl_faults::host::ClockRate;
+
 use super::clock::CLOCK;
 use super::{
-    ErrorLocation, FaultKind, ParamError, Params, SearchProfile, SelectorKind, SurvivesEntry,
-    SystemClass,
+    ErrorLocation, FaultKind, ParamError, ParamValue, Params, SearchProfile, SelectorKind,
+    SurvivesEntry, SystemClass,
 };
 
 pub static MONOTONIC_CLOCK: FaultKind = FaultKind {
@@ -29,10 +31,9 @@ pub static MONOTONIC_CLOCK: FaultKind = FaultKind {
         lasts: (3.0, 12.0),
         hits_all: false,
         parameters: |draw| {
-            format!(
-                ", rate: {}",
-                draw.pick(&[(0.1, 2), (0.3, 2), (0.7, 1), (1.5, 1), (4.0, 2)])
-            )
+            let percent = draw.pick(&[(10, 2), (30, 2), (70, 1), (150, 1), (400, 2)]);
+            let rate = ClockRate::from_millionths(percent * 10_000);
+            vec![("rate", ParamValue::Rate(rate))]
         },
         ..SearchProfile::DEFAULT
     }),

@@ -113,6 +113,10 @@ pub enum ParamValue {
 }
 
 impl ParamValue {
+    pub fn percent(percent: u32) -> ParamValue {
+        ParamValue::Share(f64::from(percent) / 100.0)
+    }
+
     /// The value in plan syntax, with one string per list element.
     pub fn texts(&self) -> Vec<String> {
         let one = match self {

@@ -38,9 +38,9 @@ pub static POWER_OFF: FaultKind = FaultKind {
         weight: 10,
         is_essential: true,
         lasts: (0.04, 2.5),
-        parameters: |draw| match draw.pick(&[("none", 4), ("prefix", 1), ("any", 1)]) {
-            "none" => String::new(),
-            keep => format!(", keep: {keep}"),
+        parameters: |draw| {
+            let keep = draw.pick(&[("none", 4), ("prefix", 1), ("any", 1)]);
+            vec![("keep", ParamValue::Word(keep))]
         },
         at_events: EventWeights::new(6, 14, 18),
         lasts_at_event: (0.02, 0.4),

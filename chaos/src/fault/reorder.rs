@@ -53,8 +53,10 @@ pub static REORDER: FaultKind = FaultKind {
         draw_rank: 10,
         weight: 2,
         parameters: |draw| {
-            let within = draw.duration(0.1, 3.0);
-            format!(", within: {within}, probability: {}%", draw.percent)
+            vec![
+                ("within", ParamValue::Time(draw.duration(0.1, 3.0))),
+                ("probability", ParamValue::percent(draw.percent)),
+            ]
         },
         ..SearchProfile::DEFAULT
     }),

@@ -2,12 +2,14 @@
 //!
 //! Times are in *paces*: multiples of the failover time that a run drew.
 
+use std::time::Duration;
+
 use paxosctl_judge::OrderBy;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
-use super::{FaultKind, KINDS};
+use super::{FaultKind, KINDS, ParamValue};
 
 /// The way in which exploration uses a fault kind. Kinds of equal rank keep their order in [`KINDS`].
 #[derive(Debug, Clone, Copy)]
@@ -33,8 +35,8 @@ pub struct SearchProfile {
     pub needs_restart: bool,
     /// Whether the effect of the last injection stays after its heal.
     pub outlasts_heal: bool,
-    /// Draws the parameters, in plan syntax and each after a comma.
-    pub parameters: fn(&mut ParameterDraw) -> String,
+    /// Draws the values of some parameters, by their keys. The others keep their defaults.
+    pub parameters: fn(&mut ParameterDraw) -> Vec<(&'static str, ParamValue)>,
 }
 
 impl SearchProfile {
@@ -51,7 +53,7 @@ impl SearchProfile {
         needs_claim: false,
         needs_restart: false,
         outlasts_heal: false,
-        parameters: |_| String::new(),
+        parameters: |_| Vec::new(),
     };
 
     /// A kind that only its name in `survives` claims. A user who names it cares about it.
@@ -90,7 +92,7 @@ pub struct ParameterDraw<'a> {
     /// Seconds per pace.
     pub pace: f64,
     /// A random percentage, for a fault that affects only some messages.
-    pub percent: i32,
+    pub percent: u32,
 }
 
 impl ParameterDraw<'_> {
@@ -103,8 +105,8 @@ impl ParameterDraw<'_> {
         self.between(low, high) * self.pace
     }
 
-    /// Like [`ParameterDraw::seconds`], as text.
-    pub(super) fn duration(&mut self, low: f64, high: f64) -> String {
+    /// Like [`ParameterDraw::seconds`], in whole milliseconds.
+    pub(super) fn duration(&mut self, low: f64, high: f64) -> Duration {
         millis(self.seconds(low, high))
     }
 
@@ -133,7 +135,7 @@ pub fn log_uniform(rng: &mut ChaCha8Rng, low: f64, high: f64) -> f64 {
     low * (high / low).powf(rng.random())
 }
 
-/// Formats seconds as a positive duration.
-pub fn millis(seconds: f64) -> String {
-    format!("{}ms", (seconds * 1000.0).round().max(1.0))
+/// Rounds seconds to a positive number of whole milliseconds.
+pub fn millis(seconds: f64) -> Duration {
+    Duration::from_millis((seconds * 1000.0).round().max(1.0) as u64)
 }

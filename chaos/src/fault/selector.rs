@@ -5,7 +5,7 @@ use std::fmt;
 use paxosctl_node::net_faults::Mode;
 use serde::{Deserialize, Serialize};
 
-use super::{RoleSelector, mode_text};
+use super::{Pick, RoleSelector, mode_text};
 use crate::name;
 
 /// Selects what a fault acts on. Resolved at injection time.
@@ -97,6 +97,32 @@ pub struct ServerMode {
     pub servers: NodeSelector,
     #[serde(with = "mode_text")]
     pub mode: Mode,
+}
+
+impl NodeSelector {
+    /// Selects the node with this name.
+    pub fn node(name: &str) -> NodeSelector {
+        NodeSelector::Named(vec![name.to_owned()])
+    }
+
+    /// Selects the nodes with these names.
+    pub fn nodes(names: &[String]) -> NodeSelector {
+        NodeSelector::Named(names.to_vec())
+    }
+
+    /// Selects servers of a role or shard.
+    pub fn of_group(pick: Pick, group: &str) -> NodeSelector {
+        let group = group.to_owned();
+        NodeSelector::Role(RoleSelector::Of { pick, group })
+    }
+
+    /// The name of the selected node, if the selector names exactly one.
+    pub fn single_name(&self) -> Option<&str> {
+        match self {
+            NodeSelector::Named(names) if names.len() == 1 => Some(&names[0]),
+            _ => None,
+        }
+    }
 }
 
 impl fmt::Display for Selector {

@@ -63,7 +63,7 @@ pub static SLOW_DISK: FaultKind = FaultKind {
         calibration_rank: 13,
         draw_rank: 13,
         weight: 2,
-        parameters: |draw| format!(", by: {}", draw.duration(0.02, 0.6)),
+        parameters: |draw| vec![("by", ParamValue::Time(draw.duration(0.02, 0.6)))],
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

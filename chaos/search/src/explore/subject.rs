@@ -4,7 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::candidate::Candidate;
+use super::candidate::fault::PlannedFault;
 use super::kinds::is_claimed;
+use paxosctl_engine::fault::{NodeSelector, Pick};
 use paxosctl_engine::plan::emit::{self, quoted};
 use paxosctl_engine::plan::{DiskKind, Expect, Plan, RandomFaults, Requirement, TrafficAction};
 use paxosctl_engine::system::{CommandRole, Description, Release};
@@ -208,19 +210,19 @@ impl Subject {
     }
 
     /// Targets within each role, if the servers have roles or shards. Groups with a `spared` server are left out.
-    pub(super) fn role_targets(&self, servers: u16, spared: &[String]) -> Vec<String> {
+    pub(super) fn role_targets(&self, servers: u16, spared: &[String]) -> Vec<NodeSelector> {
         let layout = self.base.system.layout(servers);
         let mut targets = Vec::new();
         for group in layout.groups.iter().filter(|_| layout.groups.len() > 1) {
             if spared.iter().any(|server| group.contains(server)) {
                 continue;
             }
-            let selector = if group.has_leader {
-                "leader"
+            let pick = if group.has_leader {
+                Pick::Leader
             } else {
-                "random(1)"
+                Pick::Random(1)
             };
-            targets.push(format!("{selector} of {}", group.name));
+            targets.push(NodeSelector::of_group(pick, &group.name));
         }
         targets
     }
@@ -232,12 +234,14 @@ impl Subject {
         plan.servers()
     }
 
-    /// The parts of a candidate's plan that come from the user: the system, the cluster, and the loads and faults of a plan.
+    /// The parts of a candidate's plan: the system, the cluster, the faults, and the loads of the user's plan.
     pub(super) fn parts(&self, candidate: &Candidate) -> emit::Parts {
         let mut plan = self.base.clone();
         plan.cluster.servers = candidate.servers;
         plan.cluster.members = candidate.members;
         plan.faults.retain(|_| candidate.has_own_faults);
+        plan.faults
+            .extend(candidate.faults.iter().map(PlannedFault::to_fault));
         plan.cluster.disk = plan
             .cluster
             .disk

@@ -1,11 +1,17 @@
 //! The faults of a candidate. Their times are in paces while a schedule is built, and in seconds afterwards.
+//!
+//! They become the engine's faults, which its emitter writes. Parsing that text validates them, as it does a user's plan.
 
-use crate::explore::corpus::event::Event;
+use std::time::Duration;
+
+use crate::explore::corpus::event::{CommandEdge, Event};
 use crate::explore::corpus::ledger::Aim;
 use paxosctl_engine::fault::search::millis;
-use paxosctl_engine::fault::{FaultKind, HealPolicy};
-use paxosctl_engine::plan::emit::quoted;
-use paxosctl_engine::system::Release;
+use paxosctl_engine::fault::{FaultSpec, NodeSelector};
+use paxosctl_engine::plan::{
+    Activity, Arming, CommandEvent, Fault, FileActivity, Match, Trigger, TriggerEvent,
+    WatchedServer,
+};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::explore) struct PlannedFault {
@@ -14,7 +20,7 @@ pub(in crate::explore) struct PlannedFault {
     pub start: Start,
     /// Zero for a fault that ends by itself.
     pub lasts: f64,
-    pub action: Action,
+    pub spec: FaultSpec,
     pub aim: Option<Aim>,
 }
 
@@ -44,27 +50,20 @@ pub(in crate::explore) enum Cause {
     Recovery(usize),
     LeaderChanges(u32),
     /// An event on a server.
-    Event(Event, String),
+    Event(Event, WatchedServer),
 }
 
-/// A fault without its times.
-#[derive(Debug, Clone, PartialEq)]
-pub(in crate::explore) struct Action {
-    pub kind: &'static FaultKind,
-    /// A selector of nodes or links, or a partition.
-    pub target: String,
-    pub argument: Argument,
+/// The servers of a selector as a trigger watches them; `None` if no trigger can.
+pub(in crate::explore) fn watchable(nodes: &NodeSelector) -> Option<WatchedServer> {
+    match nodes {
+        NodeSelector::Leader => Some(WatchedServer::Leader),
+        nodes => nodes.single_name()?.parse().ok().map(WatchedServer::Server),
+    }
 }
 
-#[derive(Debug, Clone, PartialEq)]
-pub(in crate::explore) enum Argument {
-    None,
-    /// The parameters as their kind draws them, each after a comma.
-    Parameters(String),
-    /// The name of an operator action.
-    Name(String),
-    /// The release that a restart starts.
-    Release(Release),
+/// The id in a plan of the fault with this number.
+fn fault_id(number: usize) -> String {
+    format!("f{number}")
 }
 
 impl When {
@@ -94,54 +93,43 @@ impl When {
         }
     }
 
-    fn yaml(&self) -> String {
-        let watched =
-            |key: &str, server: &str, text: &str| format!("{key}: {{{server}: {}}}", quoted(text));
-        let mut text = match &self.cause {
-            Cause::Recovery(id) => format!("after: f{id}"),
-            Cause::LeaderChanges(count) => format!("leader_changed: {count}"),
-            Cause::Event(Event::Output(text), server) => watched("prints", server, text),
-            Cause::Event(Event::File(key, files), server) => watched(key, server, files),
-            Cause::Event(Event::Assertion(id), server) => watched("reaches", server, id),
-            Cause::Event(Event::Command(key, name), _) => format!("{key}: {}", quoted(name)),
-            Cause::Event(Event::Ready, server) => format!("ready: {server}"),
-            Cause::Event(Event::Failpoint(failpoint), server) => {
-                let entries = failpoint.entries(server).into_iter();
-                Vec::from_iter(entries.map(|(key, value)| format!("{key}: {value}"))).join(", ")
+    fn to_trigger(&self) -> Trigger {
+        let event = match &self.cause {
+            Cause::Recovery(id) => TriggerEvent::After(fault_id(*id)),
+            Cause::LeaderChanges(count) => TriggerEvent::LeaderChanged((*count).into()),
+            Cause::Event(Event::Ready, WatchedServer::Server(server)) => {
+                TriggerEvent::Ready(Some(*server))
             }
-            Cause::Event(event, _) => unreachable!("no trigger waits for a server that {event}"),
+            Cause::Event(Event::Ready, _) => TriggerEvent::Ready(None),
+            Cause::Event(Event::Command(edge, name), _) => TriggerEvent::Command(CommandEvent {
+                name: name.clone(),
+                has_ended: *edge == CommandEdge::Ends,
+            }),
+            Cause::Event(event, server) => TriggerEvent::Match(Match {
+                server: *server,
+                activity: self.activity(event),
+                nth: self.nth.into(),
+                probability: 1.0,
+            }),
         };
-        text.extend(self.from.map(|it| format!(", from: {}", millis(it))));
-        text.extend(self.until.map(|time| format!(", until: {}", millis(time))));
-        text.extend((self.nth > 1).then(|| format!(", nth: {}", self.nth)));
-        text.extend(self.is_before.then_some(", stage: before"));
-        text.extend(self.delay.map(|it| format!(", and: {}", millis(it))));
-        text
-    }
-}
-
-impl Action {
-    pub fn new(kind: &'static FaultKind, target: &str, argument: Argument) -> Action {
-        Action {
-            kind,
-            target: target.to_owned(),
-            argument,
+        Trigger {
+            event,
+            from: self.from.map(millis).map(Arming::Time),
+            until: self.until.map(millis),
         }
     }
 
-    pub fn on(kind: &'static FaultKind, target: &str) -> Action {
-        Action::new(kind, target, Argument::None)
-    }
-
-    pub fn with(kind: &'static FaultKind, target: &str, parameters: &str) -> Action {
-        Action::new(kind, target, Argument::Parameters(parameters.to_owned()))
-    }
-
-    /// The name of an operator action.
-    pub fn name(&self) -> Option<&str> {
-        match &self.argument {
-            Argument::Name(name) => Some(name),
-            _ => None,
+    fn activity(&self, event: &Event) -> Activity {
+        match event {
+            Event::Output(text) => Activity::Prints(text.clone()),
+            Event::Assertion(id) => Activity::Reaches(id.clone()),
+            Event::Failpoint(failpoint) => Activity::Failpoint(failpoint.clone()),
+            Event::File(key, files) => Activity::File(FileActivity {
+                event: key.clone(),
+                pattern: files.parse().expect("the corpus has only valid events"),
+                is_before: self.is_before,
+            }),
+            _ => unreachable!("no trigger waits for a server that {event}"),
         }
     }
 }
@@ -179,44 +167,30 @@ impl PlannedFault {
         }
     }
 
-    pub fn name(&self) -> String {
-        format!("f{}", self.id)
-    }
-
-    /// The item of `faults` with this number.
-    pub(super) fn yaml(&self, number: usize) -> String {
-        let name = if number == self.id {
-            String::new()
-        } else {
-            format!(", name: {}", self.name())
-        };
-        let start = match &self.start {
-            Start::At(at) => format!("at: {}", millis(*at)),
-            Start::Every(at, interval, times) => format!(
-                "at: {}, every: {}, times: {times}",
-                millis(*at),
-                millis(*interval)
-            ),
-            Start::When(when, 1) => format!("when: {{{}}}", when.yaml()),
-            Start::When(when, times) => format!("when: {{{}}}, times: {times}", when.yaml()),
-        };
-        let (kind, target) = (self.action.kind, quoted(&self.action.target));
-        let value = match &self.action.argument {
-            Argument::None => target,
-            Argument::Parameters(parameters) => {
-                format!("{{{}: {target}{parameters}}}", kind.target_key())
+    /// The fault as a plan has it, with its seconds rounded to milliseconds.
+    pub fn to_fault(&self) -> Fault {
+        let (at, when, every, times) = match &self.start {
+            Start::At(at) => (millis(*at), None, None, 1),
+            Start::Every(at, interval, times) => {
+                (millis(*at), None, Some(millis(*interval)), *times)
             }
-            Argument::Release(release) => format!(
-                "{{node: {target}, program: {}}}",
-                quoted(release.placeholder())
-            ),
-            Argument::Name(name) => format!("{{{}: {target}}}", quoted(name)),
+            Start::When(when, times) => {
+                let delay = when.delay.map_or(Duration::ZERO, millis);
+                (delay, Some(when.to_trigger()), None, *times)
+            }
         };
-        let end = match kind.default_effect().heal_policy() {
-            _ if self.lasts == 0.0 && kind.default_effect().is_instantaneous() => String::new(),
-            HealPolicy::StartsAgain => format!(", restart_after: {}", millis(self.lasts)),
-            _ => format!(", for: {}", millis(self.lasts)),
-        };
-        format!("  - {{{start}, {}: {value}{end}{name}}}\n", kind.name)
+        let ends_by_itself = self.lasts == 0.0 && self.spec.effect().is_instantaneous();
+        Fault {
+            id: fault_id(self.id),
+            line: 0,
+            at,
+            when,
+            every,
+            times,
+            lasts: (!ends_by_itself).then(|| millis(self.lasts)),
+            spec: self.spec.clone(),
+            drawn_by: None,
+            restores: None,
+        }
     }
 }

@@ -6,6 +6,7 @@ use super::Candidate;
 use crate::explore::generate::traffic::write_operation;
 use crate::explore::modes::Mode;
 use paxosctl_engine::fault::search::millis;
+use paxosctl_engine::units::format_duration;
 
 const MAX_BURST: u16 = 6;
 /// In seconds. No run is shorter.
@@ -140,12 +141,15 @@ impl Load {
             entries = format!(
                 "clients: {}, burst: {{of: {size}, every: {}}}",
                 self.clients,
-                millis(period)
+                format_duration(millis(period))
             );
         } else if steady < self.rate {
             let size = self.clients.min(MAX_BURST).min(self.rate as u16 / 3 + 2);
             let interval = (f64::from(size) / (self.rate - steady)).min(MAX_BURST_INTERVAL);
-            entries += &format!(", burst: {{of: {size}, every: {}}}", millis(interval));
+            entries += &format!(
+                ", burst: {{of: {size}, every: {}}}",
+                format_duration(millis(interval))
+            );
         }
         entries.extend(self.keys.map(|keys| match keys {
             Keys::Uniform(count) => format!(", keys: {count}"),
@@ -173,7 +177,7 @@ impl Load {
         format!(
             "  - {{at: {}ms, for: {}, load: {{{entries}}}}}\n",
             at.as_millis(),
-            millis(length.as_secs_f64())
+            format_duration(millis(length.as_secs_f64()))
         )
     }
 }

@@ -8,14 +8,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::corpus::ledger::Aim;
+use super::generate::specs;
 use super::generate::traffic::Volume;
 use super::modes::Mode;
 use super::subject::Subject;
 use fault::PlannedFault;
 use load::{Load, Operations};
+use paxosctl_engine::fault::restart::RESTART;
 use paxosctl_engine::fault::search::millis;
 use paxosctl_engine::plan::{Plan, emit};
 use paxosctl_engine::system::Release;
+use paxosctl_engine::units::format_duration;
 use paxosctl_engine::workload::Model;
 
 /// The operations per second of the traffic that a repetition adds.
@@ -78,12 +81,26 @@ impl Candidate {
     /// The names of the operator actions among the faults.
     pub fn actions(&self) -> Vec<&str> {
         Vec::from_iter(BTreeSet::from_iter(
-            self.faults.iter().filter_map(|it| it.action.name()),
+            self.faults
+                .iter()
+                .filter_map(|fault| fault.spec.action_name()),
         ))
     }
 
     pub fn kinds(&self) -> BTreeSet<&'static str> {
-        self.faults.iter().map(|it| it.action.kind.name).collect()
+        self.faults
+            .iter()
+            .map(|fault| fault.spec.kind.name)
+            .collect()
+    }
+
+    /// Makes every restart start this release.
+    pub fn restart_with(&mut self, release: Release) {
+        for fault in &mut self.faults {
+            if *fault.spec.kind == RESTART {
+                fault.spec = specs::restart(fault.spec.on.clone(), release);
+            }
+        }
     }
 
     /// The pairs that it tries, each with the position of its fault.
@@ -139,11 +156,6 @@ impl Candidate {
                 .extend((!length.is_zero()).then(|| light.yaml(at, length)));
             at += length;
         }
-        parts.faults.extend(
-            (self.own_faults(subject) + 1..)
-                .zip(&self.faults)
-                .map(|(number, it)| it.yaml(number)),
-        );
         let mut text = format!("seed: {}\n{}", self.seed, parts.system);
         for (key, lines) in [
             ("cluster", parts.cluster),
@@ -153,7 +165,10 @@ impl Candidate {
             text += &emit::section(key, &lines);
         }
         text += &parts.options;
-        text.extend(self.stalls.map(|it| format!("stalls: {}\n", millis(it))));
+        text.extend(
+            self.stalls
+                .map(|longest| format!("stalls: {}\n", format_duration(millis(longest)))),
+        );
         text.extend(
             self.probe
                 .map(|it| format!("expect: {{recovered_within: {}s}}\n", it.limit.as_secs())),

@@ -8,8 +8,8 @@ use crate::explore::candidate::fault::{Cause, When};
 use paxosctl_engine::fault::kill::KILL;
 use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::power_off::POWER_OFF;
-use paxosctl_engine::fault::{FaultKind, SearchProfile};
-use paxosctl_engine::plan::Failpoint;
+use paxosctl_engine::fault::{FaultKind, FilePattern, SearchProfile};
+use paxosctl_engine::plan::{Failpoint, WatchedServer};
 use paxosctl_engine::system::EventSource;
 
 /// The kinds that form pairs with a function: a stall alone, and a stall that ends in a crash. Operator actions form a third pair.
@@ -30,13 +30,29 @@ pub(in crate::explore) enum Event {
     /// The end of a restart.
     Ready,
     Action(String),
-    /// The key of a command's start or end in `when`, and the name of the command.
-    Command(String, String),
+    /// The start or the end of the command with this name.
+    Command(CommandEdge, String),
+}
+
+/// The order of the variants is that of a ledger's events, on which the plans of a seed depend.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(in crate::explore) enum CommandEdge {
+    Ends,
+    Starts,
 }
 
 impl Event {
     pub fn line(text: &str) -> Event {
         Event::Output(text.to_owned())
+    }
+
+    /// Whether a plan can name it. The corpus admits no other event.
+    pub fn is_valid(&self) -> bool {
+        match self {
+            Event::File(_, files) => files.parse::<FilePattern>().is_ok(),
+            _ => true,
+        }
     }
 
     pub fn is_failpoint(&self) -> bool {
@@ -89,9 +105,9 @@ impl Event {
         }
     }
 
-    /// The trigger that waits for this event on `server`, which may be `any`.
-    pub fn on(&self, server: &str) -> When {
-        When::new(Cause::Event(self.clone(), server.to_owned()))
+    /// The trigger that waits for this event on `server`.
+    pub fn on(&self, server: WatchedServer) -> When {
+        When::new(Cause::Event(self.clone(), server))
     }
 }
 
@@ -101,7 +117,8 @@ impl fmt::Display for Event {
         match self {
             Event::Output(text) => write!(f, "prints `{text}`"),
             Event::File(key, files) => write!(f, "{key} `{files}`"),
-            Event::Command(key, name) => write!(f, "{key} `{name}`"),
+            Event::Command(CommandEdge::Starts, name) => write!(f, "starts `{name}`"),
+            Event::Command(CommandEdge::Ends, name) => write!(f, "ends `{name}`"),
             Event::Assertion(id) => write!(f, "reaches `{id}`"),
             Event::Failpoint(failpoint) => write!(f, "{failpoint}"),
             Event::LeaderChange => f.write_str("becomes the leader"),

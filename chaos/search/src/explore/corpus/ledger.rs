@@ -175,6 +175,7 @@ impl Ledger {
     /// Makes it the starting point of a new search.
     pub(in crate::explore) fn begin_search(&mut self) {
         (self.inherited_runs, self.gained) = (self.runs, 0);
+        self.events.retain(|event, _| event.is_valid());
     }
 
     /// Counts a run, and makes room for its events.

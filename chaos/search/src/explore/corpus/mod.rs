@@ -75,6 +75,7 @@ impl Corpus {
         for (event, &count) in &run.counts {
             let stimuli = run.stimuli(event, &trial.candidate, self.ledger.runs);
             if stimuli.is_empty()
+                || !event.is_valid()
                 || (is_full && !event.is_failpoint() && !self.ledger.events.contains_key(event))
             {
                 continue;

@@ -8,7 +8,7 @@ use crate::explore::generate::traffic::Volume;
 use crate::explore::kinds::restarts;
 use crate::explore::review::reached::absent_servers;
 use paxosctl_engine::fault::pause::PAUSE;
-use paxosctl_engine::fault::{FaultEffect, FaultKind};
+use paxosctl_engine::fault::{FaultKind, NodeSelector};
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::saved::result::RunResult;
 
@@ -20,12 +20,14 @@ pub(in crate::explore) const MIN_STALL_SECONDS: f64 = 0.15;
 /// A fault that took effect. Its times are in seconds.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(in crate::explore) struct Injection {
+    /// The name of the kind, which another release may have stored.
     pub kind: String,
     /// The name of an operator action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<String>,
-    /// `leader`, `follower`, `servers`, or names of servers.
-    pub target: String,
+    /// The leader, a follower, all servers, or named servers.
+    #[serde(with = "target_text")]
+    pub target: NodeSelector,
     pub at: f64,
     pub lasts: f64,
     /// The time from its heal until its servers were ready, or its action had ended.
@@ -78,13 +80,13 @@ impl Injection {
                 let leader = leaders.iter().rfind(|(at_us, _)| *at_us <= row.fired_at_us);
                 let target = match (&absent_servers(&servers, &row.resolved)[..], leader) {
                     ([server], Some((_, leader))) if !has_roles && leader == *server => {
-                        "leader".to_owned()
+                        NodeSelector::Leader
                     }
-                    ([_], Some(_)) if !has_roles => "follower".to_owned(),
+                    ([_], Some(_)) if !has_roles => NodeSelector::Follower,
                     (hit, _) if hit.is_empty() || hit.len() == servers.len() => {
-                        "servers".to_owned()
+                        NodeSelector::Servers
                     }
-                    (hit, _) => Vec::from_iter(hit.iter().map(|name| name.as_str())).join(","),
+                    (hit, _) => NodeSelector::Named(hit.iter().copied().cloned().collect()),
                 };
                 let lasts = fault.lasts.unwrap_or_default().as_secs_f64();
                 let healed = seconds(row.healed_at_us.unwrap_or(0) + row.ready_us.unwrap_or(0));
@@ -99,10 +101,7 @@ impl Injection {
                         fault.spec.kind.name
                     }
                     .to_owned(),
-                    action: match fault.spec.effect() {
-                        FaultEffect::Step(name) => Some(name),
-                        _ => None,
-                    },
+                    action: fault.spec.action_name().map(str::to_owned),
                     target,
                     at: seconds(row.fired_at_us),
                     lasts,
@@ -120,12 +119,17 @@ impl Injection {
         self.at + self.lasts + self.ready
     }
 
+    pub fn known_kind(&self) -> Option<&'static FaultKind> {
+        FaultKind::by_name(&self.kind)
+    }
+
     pub fn restarts(&self) -> bool {
-        FaultKind::by_name(&self.kind).is_some_and(restarts)
+        self.known_kind().is_some_and(restarts)
     }
 
     fn hits_one(&self) -> bool {
-        self.target != "servers" && !self.target.contains(',')
+        matches!(self.target, NodeSelector::Leader | NodeSelector::Follower)
+            || self.target.single_name().is_some()
     }
 
     fn is_like(&self, other: &Injection) -> bool {
@@ -215,7 +219,7 @@ impl Stimulus {
         let has_names = self
             .faults
             .iter()
-            .any(|fault| fault.target.contains(char::is_numeric));
+            .any(|fault| matches!(fault.target, NodeSelector::Named(_)));
         (
             self.misses,
             self.faults.len(),
@@ -224,5 +228,25 @@ impl Stimulus {
             has_names,
             Reverse(self.hits),
         )
+    }
+}
+
+/// Stores the target of an injection as `leader`, `follower`, `servers` or `s1,s2`.
+mod target_text {
+    use serde::{Deserializer, Serializer};
+
+    use super::*;
+
+    pub fn serialize<S: Serializer>(target: &NodeSelector, out: S) -> Result<S::Ok, S::Error> {
+        out.collect_str(target)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<NodeSelector, D::Error> {
+        Ok(match String::deserialize(input)?.as_str() {
+            "leader" => NodeSelector::Leader,
+            "follower" => NodeSelector::Follower,
+            "servers" => NodeSelector::Servers,
+            names => NodeSelector::Named(names.split(',').map(str::to_owned).collect()),
+        })
     }
 }

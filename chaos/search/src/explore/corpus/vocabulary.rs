@@ -7,11 +7,10 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::event::{Event, mentions_protocol};
+use super::event::{CommandEdge, Event, mentions_protocol};
 use super::stimulus::{Injection, Stimulus};
 use crate::explore::candidate::Candidate;
 use crate::explore::kinds::is_destructive;
-use paxosctl_engine::fault::FaultKind;
 use paxosctl_engine::plan::{Failpoint, Plan};
 use paxosctl_engine::saved::history::Line;
 use paxosctl_engine::saved::history::output_index::{began_us, literal_text, read_index};
@@ -91,7 +90,8 @@ impl Vocabulary {
     pub(super) fn is_repeatable(&self) -> bool {
         self.injections.iter().all(|fault| {
             fault.action.is_some()
-                || FaultKind::by_name(&fault.kind)
+                || fault
+                    .known_kind()
                     .is_some_and(|kind| kind.search.is_some() && !is_destructive(kind))
         })
     }
@@ -181,8 +181,8 @@ impl Vocabulary {
         use CommandRole::{Load, ParallelDriver, SerialDriver};
         if matches!(tally.role, Load | ParallelDriver | SerialDriver) || tally.role.is_continuous()
         {
-            for key in ["starts", "ends"] {
-                let event = Event::Command(key.to_owned(), tally.name.clone());
+            for edge in [CommandEdge::Starts, CommandEdge::Ends] {
+                let event = Event::Command(edge, tally.name.clone());
                 self.add(event, tally.successes + tally.failures);
             }
         }

@@ -5,11 +5,12 @@
 use rand::seq::IndexedRandom;
 
 use super::schedule::Schedule;
-use crate::explore::candidate::fault::{Action, Argument};
+use super::specs;
 use crate::explore::profile::Profile;
 use paxosctl_engine::fault::kill::KILL;
 use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::step::STEP;
+use paxosctl_engine::fault::{FaultSpec, NodeSelector, Pick};
 use paxosctl_engine::system::{Group, Membership, OperatorAction, SafeTarget};
 
 /// The time in which the servers that have joined a cluster of one member are expected to take over from it.
@@ -30,7 +31,7 @@ pub(super) const GAP_STARTS: [f64; 2] = [0.3, 0.65];
 #[derive(Debug, Clone)]
 pub(in crate::explore) struct SafeAction {
     pub name: String,
-    pub targets: Vec<String>,
+    pub targets: Vec<NodeSelector>,
     /// Whether it removes a server, which its heal adds again.
     pub removes: bool,
     /// For an action that adds servers: the further actions that make each of them a voting member.
@@ -89,52 +90,58 @@ impl Profile {
 }
 
 /// The targets on which an action is safe. `is_whole` says that `groups` are the whole cluster, and it has a leader probe.
-fn targets(action: &OperatorAction, groups: &[&Group], is_whole: bool) -> Vec<String> {
-    let select = |selector: &str, min_servers: usize| -> Vec<String> {
-        let groups = groups.iter().filter(|it| it.servers.len() >= min_servers);
-        let targets = groups.filter_map(|group| match is_whole {
-            true => Some(selector.to_owned()),
-            false => (group.has_leader).then(|| format!("{selector} of {}", group.name)),
-        });
-        targets.collect()
-    };
+fn targets(action: &OperatorAction, groups: &[&Group], is_whole: bool) -> Vec<NodeSelector> {
+    let select =
+        |in_cluster: NodeSelector, in_group: Pick, min_servers: usize| -> Vec<NodeSelector> {
+            let groups = groups.iter().filter(|it| it.servers.len() >= min_servers);
+            let targets = groups.filter_map(|group| match is_whole {
+                true => Some(in_cluster.clone()),
+                false => (group.has_leader).then(|| NodeSelector::of_group(in_group, &group.name)),
+            });
+            targets.collect()
+        };
     match action.safe {
         None => Vec::new(),
-        Some(SafeTarget::Leader) => select("leader", 1),
-        Some(SafeTarget::Follower) => select("follower", 2),
+        Some(SafeTarget::Leader) => select(NodeSelector::Leader, Pick::Leader, 1),
+        Some(SafeTarget::Follower) => select(NodeSelector::Follower, Pick::Follower, 2),
         Some(SafeTarget::Any) => {
-            let servers = groups.iter().flat_map(|group| group.servers.clone());
-            servers.chain(select("leader", 1)).collect()
+            let servers = groups.iter().flat_map(|group| &group.servers);
+            let servers = servers.map(|name| NodeSelector::node(name));
+            servers
+                .chain(select(NodeSelector::Leader, Pick::Leader, 1))
+                .collect()
         }
     }
 }
 
 impl Schedule {
     /// Runs an action twice in each of this many periods. The second run finds nothing left to do, which is a case of its own in most code.
-    pub(super) fn add_in_gaps(&mut self, fault: Action, period: f64, count: usize) {
+    pub(super) fn add_in_gaps(&mut self, fault: FaultSpec, period: f64, count: usize) {
         for start in GAP_STARTS {
             self.add_periodic(start * period, (period, count as u32), 0.0, fault.clone());
         }
     }
 
     /// The fault that runs an action, and its target.
-    pub(super) fn invoke(&mut self, action: &SafeAction) -> (Action, String) {
+    pub(super) fn invoke(&mut self, action: &SafeAction) -> (FaultSpec, NodeSelector) {
         self.kinds.insert(STEP.name);
-
         let target = action.targets.choose(&mut self.rng).expect("not empty");
-        (
-            Action::new(&STEP, target, Argument::Name(action.name.clone())),
-            target.clone(),
-        )
+        (specs::operator_action(&action.name, target), target.clone())
     }
 
     /// The fault that runs an action on `target`, or on another if it is not safe there.
-    pub(super) fn invoke_on(&mut self, action: &SafeAction, target: &str) -> Action {
-        let (mut fault, _) = self.invoke(action);
-        if action.targets.iter().any(|safe| safe == target) {
-            target.clone_into(&mut fault.target);
+    pub(super) fn invoke_on(
+        &mut self,
+        action: &SafeAction,
+        target: Option<&NodeSelector>,
+    ) -> FaultSpec {
+        let (drawn, _) = self.invoke(action);
+        match target {
+            Some(target) if action.targets.contains(target) => {
+                specs::operator_action(&action.name, target)
+            }
+            _ => drawn,
         }
-        fault
     }
 
     /// Runs an action again and again, in this share of the cases with a crash while it runs.
@@ -179,15 +186,13 @@ impl Schedule {
                 self.add(
                     at,
                     0.0,
-                    Action::new(&STEP, server, Argument::Name(name.clone())),
+                    specs::operator_action(name, &NodeSelector::node(server)),
                 );
             }
             last_addition = self.len();
             if self.chance(crash_share.unwrap_or(0.0)) {
-                let member = self.servers[..members]
-                    .choose(&mut self.rng)
-                    .expect("not empty")
-                    .clone();
+                let member = self.servers[..members].choose(&mut self.rng);
+                let member = NodeSelector::node(member.expect("not empty"));
                 let (crash, delay, down) =
                     (self.crash(&member), self.crash_delay(), self.instant());
                 self.add(at + delay, down, crash);
@@ -201,7 +206,7 @@ impl Schedule {
 
     /// Takes the only initial member down once the others have joined. Clients can then be served only if those really have.
     fn depose_founder(&mut self, last_addition: usize) {
-        let founder = self.servers[0].clone();
+        let founder = NodeSelector::node(&self.servers[0]);
         // Requests to a paused server hang, so the clients may send the others none.
         let kind = if self.kinds.contains(KILL.name) {
             &KILL
@@ -236,9 +241,9 @@ impl Schedule {
                 let (crash, delay, down) =
                     (self.crash(&target), self.crash_delay(), self.instant());
                 // A selector is resolved for each fault, and may then select a second server.
-                match self.servers.contains(&target) {
-                    true => self.add_after(previous, gap + delay, down, crash),
-                    false => self.add_after_recovery(delay, down, crash),
+                match target.single_name() {
+                    Some(_) => self.add_after(previous, gap + delay, down, crash),
+                    None => self.add_after_recovery(delay, down, crash),
                 }
                 now += self.restart;
             }

@@ -1,18 +1,18 @@
 //! Injects a fault at an event. The kind's declaration decides where and how it can act; the rest is drawn anew for each try.
 
 use super::schedule::Schedule;
-use crate::explore::candidate::fault::{Action, Cause, When};
+use super::specs;
+use crate::explore::candidate::fault::{Cause, When, watchable};
 use crate::explore::corpus::event::Event;
 use crate::explore::corpus::ledger::Aim;
 use crate::explore::kinds::{profile, restarts};
 use paxosctl_engine::fault::FaultKind;
+use paxosctl_engine::fault::NodeSelector::{self, Leader, Servers, Trigger};
 use paxosctl_engine::fault::partition::PARTITION;
 use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::stall::STALL;
-use paxosctl_engine::plan::Failpoint;
+use paxosctl_engine::plan::{Failpoint, WatchedServer};
 
-/// The server that fired a trigger.
-pub(super) const TRIGGER: &str = "trigger()";
 /// The share of the faults that hit all servers, so that no replica hides a loss: at a first try, and with variations.
 const ALL_SERVERS_SHARES: [f64; 2] = [0.1, 0.3];
 pub(super) const MAX_CLOCK_READS: f64 = 300.0;
@@ -23,7 +23,7 @@ const GAP: f64 = 0.05;
 #[derive(Clone)]
 pub(super) struct Scope {
     /// The only server that may be faulty.
-    pub victim: Option<String>,
+    pub victim: Option<NodeSelector>,
     /// Whether the system claims to survive a pause, and so the stall of a thread.
     pub may_stall: bool,
     /// Whether the rarer variants of a fault get a larger share.
@@ -31,9 +31,10 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    /// The server that a trigger watches: the victim, or else `preferred`, or else any.
-    pub fn watched<'a>(&'a self, preferred: Option<&'a str>) -> &'a str {
-        self.victim.as_deref().or(preferred).unwrap_or("any")
+    /// The server that a trigger watches: the victim, or else `preferred` if a trigger can watch it, or else any.
+    pub fn watched(&self, preferred: Option<&NodeSelector>) -> WatchedServer {
+        let server = self.victim.as_ref().or(preferred);
+        server.and_then(watchable).unwrap_or(WatchedServer::Any)
     }
 }
 
@@ -44,7 +45,7 @@ impl Schedule {
         &mut self,
         aim: Aim,
         kind: &'static FaultKind,
-        (from, first_target): (f64, Option<&str>),
+        (from, first_target): (f64, Option<&NodeSelector>),
         scope: &Scope,
     ) -> f64 {
         let (event, declared) = (aim.event.clone(), profile(kind));
@@ -55,10 +56,10 @@ impl Schedule {
         let chosen = matches!(event, Event::Command(..))
             .then(|| scope.victim.clone().unwrap_or_else(|| self.any_server()));
         let target = match (&event, first_target) {
-            _ if hits_all => "servers",
+            _ if hits_all => &Servers,
             (Event::Action(_) | Event::Ready, Some(target)) => target,
-            (Event::LeaderChange, _) => "leader",
-            _ => chosen.as_deref().unwrap_or(TRIGGER),
+            (Event::LeaderChange, _) => &Leader,
+            _ => chosen.as_ref().unwrap_or(&Trigger),
         };
         let (fault, lasts) = (
             self.action(kind, target),
@@ -120,11 +121,11 @@ impl Schedule {
         paces
     }
 
-    fn trigger(&mut self, aim: &Aim, first_target: Option<&str>, scope: &Scope) -> When {
+    fn trigger(&mut self, aim: &Aim, first_target: Option<&NodeSelector>, scope: &Scope) -> When {
         let servers = self.servers.len() as f64;
         let mut when = match &aim.event {
             Event::LeaderChange => When::new(Cause::LeaderChanges(1)),
-            Event::Ready => aim.event.on(first_target.unwrap_or("all")),
+            Event::Ready => aim.event.on(scope.watched(first_target)),
             event => event.on(scope.watched(None)),
         };
         let occurrences = match &aim.event {
@@ -145,7 +146,7 @@ impl Schedule {
 
     pub(super) fn add_stall(&mut self, when: When, times: u32, lasts: f64) {
         self.kinds.insert(STALL.name);
-        self.add_triggered(when, times, lasts, Action::on(&STALL, TRIGGER));
+        self.add_triggered(when, times, lasts, specs::on(&STALL, &Trigger));
     }
 
     /// A stall that outlasts a sync, a few requests, a periodic flush, or a failover.

@@ -27,7 +27,7 @@ use paxosctl_engine::fault::kill::KILL;
 use paxosctl_engine::fault::partition::PARTITION;
 use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::stop::STOP;
-use paxosctl_engine::fault::{FaultKind, HealPolicy};
+use paxosctl_engine::fault::{FaultKind, HealPolicy, NodeSelector};
 use paxosctl_engine::workload::Model;
 
 /// Seconds of traffic in a run without faults.
@@ -132,8 +132,13 @@ impl Explorer {
                 .schedule(self.profile.rng(&name), 1.0, self.profile.sizes[0]);
         // Without a leader probe, one of the servers must be the leader at some point.
         let targets = match schedule.has_leader {
-            true => vec!["leader".to_owned(); if outage > OUTAGES[0] { 1 } else { 2 }],
-            false => schedule.targets(),
+            true => vec![NodeSelector::Leader; if outage > OUTAGES[0] { 1 } else { 2 }],
+            false => Vec::from_iter(
+                schedule
+                    .targets()
+                    .iter()
+                    .map(|name| NodeSelector::node(name)),
+            ),
         };
         for target in &targets {
             let action = schedule.action(kind, target);
@@ -266,10 +271,10 @@ impl Explorer {
     ) -> f64 {
         let on_all = profile(kind).hits_all && !self.profile.subject.spares_majority();
         let second = twice.then(|| match on_all {
-            true => "servers".to_owned(),
+            true => NodeSelector::Servers,
             // Only the last move shows in the final state, and the first server is the likeliest primary.
             false if profile(kind).outlasts_heal && !schedule.has_leader => {
-                schedule.targets().swap_remove(0)
+                NodeSelector::node(&schedule.targets()[0])
             }
             false => schedule.any_server(),
         });

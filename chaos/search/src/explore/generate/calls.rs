@@ -7,17 +7,16 @@ use rand::RngExt;
 
 use super::TrialLayout;
 use super::fresh::Limits;
-use super::schedule::{PEER_LINKS, Schedule};
+use super::schedule::Schedule;
+use super::specs;
 use super::traffic::{Traffic, Volume};
-use crate::explore::candidate::fault::Action;
 use crate::explore::modes::Mode;
 use crate::explore::profile::Profile;
 use crate::explore::trial::{Purpose, Trial};
-use paxosctl_engine::fault::delay::DELAY;
 use paxosctl_engine::fault::kill::KILL;
-use paxosctl_engine::fault::partition::PARTITION;
 use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::reset::RESET;
+use paxosctl_engine::fault::{FaultSpec, NodeSelector, Pick};
 use paxosctl_engine::system::Group;
 use paxosctl_engine::workload::Model;
 
@@ -46,7 +45,7 @@ const MAX_PAUSES: usize = 4;
 /// A role, and the selector of the nodes that may call it.
 #[derive(Debug, Clone, PartialEq)]
 struct Call {
-    caller: String,
+    caller: NodeSelector,
     callee: Group,
 }
 
@@ -54,6 +53,10 @@ struct Call {
 pub(in crate::explore) struct Parties {
     roles: Vec<Group>,
     calls: Vec<(Call, u32)>,
+}
+
+fn servers_of(role: &Group) -> NodeSelector {
+    NodeSelector::of_group(Pick::All, &role.name)
 }
 
 impl Profile {
@@ -72,18 +75,21 @@ impl Profile {
         };
         let mut calls = Vec::new();
         for callee in &roles {
-            let mut add = |caller: &str, weight| {
-                let (caller, callee) = (caller.to_owned(), callee.clone());
+            let mut add = |caller, weight| {
+                let callee = callee.clone();
                 calls.push((Call { caller, callee }, weight));
             };
             for caller in roles.iter().filter(|role| *role != callee) {
-                add(&caller.name, if needs(caller, callee) { 16 } else { 1 });
+                add(
+                    servers_of(caller),
+                    if needs(caller, callee) { 16 } else { 1 },
+                );
             }
             let is_backend = roles
                 .iter()
                 .any(|role| role != callee && needs(role, callee));
             if self.has_load_commands() && callee.serves_clients {
-                add("clients", if is_backend { 1 } else { 2 });
+                add(NodeSelector::Clients, if is_backend { 1 } else { 2 });
             }
         }
         (!calls.is_empty() && !self.subject.spares_majority()).then_some(Parties { roles, calls })
@@ -138,30 +144,36 @@ impl Schedule {
         let period = (turn * calls.len() as f64, LOSSES / calls.len() as u32);
         for (position, Call { caller, callee }) in calls.iter().enumerate() {
             let at = REST + turn * position as f64;
-            let cut = Action::on(&PARTITION, &format!("{} -> {caller}", callee.name));
+            let cut = specs::cut_one_way(&servers_of(callee), caller);
             self.add_periodic(at, period, lasts, cut);
-            let reset = Action::with(&RESET, &format!("{} <-> {caller}", callee.name), "");
+            let reset = FaultSpec::new(&RESET, specs::both_ways(&servers_of(callee), caller));
             self.add_periodic(at + lasts, period, RESET_LENGTH, reset);
         }
         let now = REST + turn * f64::from(LOSSES);
         let Call { caller, callee } = self.pick(&parties.calls);
-        let responses = format!("{} -> {caller}", callee.name);
-        self.add(now, outage, Action::on(&PARTITION, &responses));
+        self.add(
+            now,
+            outage,
+            specs::cut_one_way(&servers_of(&callee), &caller),
+        );
         self.end = now + outage;
         // A new connection must have time for a whole transaction between two losses.
-        let latency = format!(", by: {}", self.duration(0.006, 0.013));
+        let latency = self.duration(0.006, 0.013);
         let links = match parties.roles.len() {
-            1 => "servers <-> clients",
-            _ => PEER_LINKS,
+            1 => specs::both_ways(&NodeSelector::Servers, &NodeSelector::Clients),
+            _ => specs::peer_links(),
         };
-        self.add(0.0, self.end, Action::with(&DELAY, links, &latency));
+        self.add(0.0, self.end, specs::delay(links, latency));
     }
 
     /// The servers of a calling role are paused one after the other, so that the holder of a lease is among them. The first is paused
     /// again in the end, because the lease may have moved to it.
     fn pause_in_turn(&mut self, parties: &Parties, outage: f64) {
         let weighted = parties.roles.iter().map(|role| {
-            let calls = parties.calls.iter().filter(|it| it.0.caller == role.name);
+            let calls = parties
+                .calls
+                .iter()
+                .filter(|(call, _)| call.caller == servers_of(role));
             let weight = 1 + calls.map(|it| it.1).sum::<u32>();
             // Only a peer can take a lease over.
             (role, weight * if role.servers.len() > 1 { 8 } else { 1 })
@@ -172,7 +184,7 @@ impl Schedule {
         let pauses = servers.len() + usize::from(servers.len() > 1);
         let mut now = REST;
         for server in servers.iter().cycle().take(pauses.min(MAX_PAUSES)) {
-            self.add(now, outage, Action::on(&PAUSE, server));
+            self.add(now, outage, specs::on(&PAUSE, &NodeSelector::node(server)));
             now += outage + REST;
         }
         self.end = now - REST;
@@ -182,10 +194,10 @@ impl Schedule {
     fn kill_silently(&mut self, parties: &Parties, outage: f64) {
         let Call { caller, callee } = self.pick(&parties.calls);
         let victim = self.pick(&Vec::from_iter(callee.servers.iter().map(|it| (it, 1))));
-        let cut = Action::on(&PARTITION, &format!("{victim} | {caller}"));
-        self.add(REST, outage, cut);
+        let victim = NodeSelector::node(victim);
+        self.add(REST, outage, specs::partition([&victim, &caller]));
         let at = REST + self.between(0.05, 0.5);
-        self.add(at, 0.1, Action::on(&KILL, victim));
+        self.add(at, 0.1, specs::on(&KILL, &victim));
         self.end = REST + outage + self.restart + REST;
     }
 }

@@ -7,12 +7,14 @@
 
 use rand::RngExt;
 
-use super::schedule::{PEER_LINKS, Schedule};
-use crate::explore::candidate::fault::{Action, Cause, When};
+use super::schedule::Schedule;
+use super::specs;
+use crate::explore::candidate::fault::{Cause, When};
 use crate::explore::corpus::event::Event;
-use paxosctl_engine::fault::delay::DELAY;
+use paxosctl_engine::fault::NodeSelector::{self, Leader, Trigger};
 use paxosctl_engine::fault::partition::PARTITION;
 use paxosctl_engine::fault::search::millis;
+use paxosctl_engine::plan::WatchedServer;
 
 /// The number of elections that get a fault, per pace of the run.
 const ELECTIONS_PER_PACE: f64 = 0.4;
@@ -25,10 +27,9 @@ impl Schedule {
     /// `line` is the text that a new leader prints, if one is known.
     pub(in crate::explore) fn elections(&mut self, line: Option<&str>) {
         let latency = self.between(0.04, 0.2).max(MIN_LATENCY / self.pace);
-        let parameters = format!(", by: {}", millis(latency * self.pace));
-        let delay = Action::with(&DELAY, PEER_LINKS, &parameters);
+        let delay = specs::delay(specs::peer_links(), millis(latency * self.pace));
         self.add(0.0, self.end, delay);
-        let event = line.map(|line| Event::line(line).on("any"));
+        let event = line.map(|line| Event::line(line).on(WatchedServer::Any));
         let event = event.as_ref();
         let mut at = self.between(1.0, 2.0);
         match (self.rng.random_range(0..10), event) {
@@ -61,7 +62,7 @@ impl Schedule {
             ..first.clone()
         };
         for when in [first, second] {
-            let (cut, lasts) = (self.action(&PARTITION, "trigger()"), self.between(3.0, 4.2));
+            let (cut, lasts) = (self.action(&PARTITION, &Trigger), self.between(3.0, 4.2));
             self.add_triggered(when, 1, lasts, cut);
         }
         at + self.between(9.0, 10.5)
@@ -72,10 +73,11 @@ impl Schedule {
     fn depose_each_leader(&mut self, mut at: f64, latency: f64, event: Option<&When>) {
         let absence = self.between(1.2, 3.5);
         let crash_share = self.pick(&[(0.0, 2), (0.3, 1), (1.0, 1)]);
-        let depose = |schedule: &mut Schedule, target: &str| match schedule.chance(crash_share) {
-            true => schedule.crash(target),
-            false => schedule.action(&PARTITION, target),
-        };
+        let depose =
+            |schedule: &mut Schedule, target: &NodeSelector| match schedule.chance(crash_share) {
+                true => schedule.crash(target),
+                false => schedule.action(&PARTITION, target),
+            };
         // These begin the chain of elections, and resume it if a leader outlasts its fault.
         while at < self.end {
             let leader = self.leader();
@@ -96,14 +98,14 @@ impl Schedule {
                         delay,
                         ..event.clone()
                     },
-                    "trigger()",
+                    &Trigger,
                 ),
                 None => (
                     When {
                         delay,
                         ..When::new(Cause::LeaderChanges(election))
                     },
-                    "leader",
+                    &Leader,
                 ),
             };
             let (action, lasts) = (depose(self, target), absence * self.between(0.7, 1.4));
@@ -120,11 +122,13 @@ impl Schedule {
         let servers = self.shuffled();
         let (voter, sides) = servers.split_first().expect("there are servers");
         let (second, first) = sides.split_at(sides.len() / 2);
-        let (first, second) = (first.join(","), second.join(","));
+        let (first, second) = (NodeSelector::nodes(first), NodeSelector::nodes(second));
+        let voter = &NodeSelector::node(voter);
         let lasts = self.between(4.0, 5.5);
-        let bridge = Action::on(&PARTITION, &format!("{first} | {second}"));
+        let bridge = specs::partition([&first, &second]);
         // A voter refuses a side whose log is shorter than its own, so replication stops on all links at once.
-        let halt = Action::on(&PARTITION, &servers.join(" | "));
+        let each_alone = Vec::from_iter(servers.iter().map(|name| NodeSelector::node(name)));
+        let halt = specs::partition(&each_alone);
         self.add(at - HALT, 2.0 * HALT, halt);
         self.add(at + HALT, lasts - HALT, bridge);
         let first_fault = self.len();

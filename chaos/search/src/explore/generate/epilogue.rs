@@ -3,6 +3,7 @@
 //! A server reads its files only when it starts, and in many systems only the leader's state is ever read.
 
 use super::schedule::Schedule;
+use paxosctl_engine::fault::NodeSelector::{Leader, Servers};
 use paxosctl_engine::fault::kill::KILL;
 use paxosctl_engine::fault::partition::PARTITION;
 use paxosctl_engine::fault::pause::PAUSE;
@@ -35,9 +36,9 @@ impl Schedule {
         if matches!(epilogue, Epilogue::Restart | Epilogue::Both) {
             let kind = self.pick_kind(&[(&KILL, 3), (&STOP, 2), (&POWER_OFF, 2)]);
             let targets = if in_turn || self.chance(0.3) {
-                self.shuffled()
+                self.each_server()
             } else {
-                vec!["servers".to_owned()]
+                vec![Servers]
             };
             for target in targets {
                 steps.push((
@@ -50,9 +51,9 @@ impl Schedule {
         if matches!(epilogue, Epilogue::Rotation | Epilogue::Both) && self.servers.len() > 2 {
             let kind = self.pick_kind(&[(&PARTITION, 8), (&PAUSE, 2), (&KILL, 1)]);
             let leaders = if self.has_leader {
-                vec!["leader".to_owned(); 2]
+                vec![Leader; 2]
             } else {
-                self.shuffled()
+                self.each_server()
             };
             for leader in leaders.iter().take(3) {
                 steps.push((self.action(kind, leader), self.between(1.4, 2.0), 0.3));

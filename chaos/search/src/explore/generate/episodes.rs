@@ -22,7 +22,7 @@ use crate::explore::kinds::{is_destructive, profile, restarts};
 use crate::explore::modes::Mode;
 use crate::explore::profile::Profile;
 use crate::explore::trial::{Purpose, Trial};
-use paxosctl_engine::fault::{FaultEffect, FaultKind, SelectorKind};
+use paxosctl_engine::fault::{FaultEffect, FaultKind, NodeSelector, SelectorKind};
 use paxosctl_engine::plan::Failpoint;
 use paxosctl_engine::workload::Model;
 
@@ -77,10 +77,10 @@ impl<'a> Backlog<'a> {
 struct Episode {
     stimulus: Stimulus,
     kind: &'static FaultKind,
-    /// The one server or selector that the stimulus begins with.
-    target: Option<String>,
+    /// The servers that the stimulus begins with, unless it begins with a fault on links.
+    target: Option<NodeSelector>,
     /// That server, if the stimulus names and restarts it.
-    restarted: Option<String>,
+    restarted: Option<NodeSelector>,
     /// The time at which its triggers are armed.
     from: f64,
     /// The events that it aims at, with the occurrences that are known of them.
@@ -218,21 +218,24 @@ impl Sweep {
     pub fn can_repeat(&self, stimulus: &Stimulus) -> bool {
         let schedule = &self.schedule;
         stimulus.faults.iter().all(|fault| {
-            let has_target = match fault.target.as_str() {
-                "leader" | "follower" => {
+            let has_target = match &fault.target {
+                NodeSelector::Leader | NodeSelector::Follower => {
                     self.scope.victim.is_some()
                         || (schedule.has_leader && schedule.servers.len() > 1)
                 }
                 // A partition that cut no server from another has no side to repeat.
-                "servers" => FaultKind::by_name(&fault.kind)
+                NodeSelector::Servers => fault
+                    .known_kind()
                     .is_none_or(|kind| kind.target != SelectorKind::Groups),
-                names => (names.split(','))
-                    .all(|name| schedule.servers.iter().any(|server| server == name)),
+                NodeSelector::Named(names) => {
+                    names.iter().all(|name| schedule.servers.contains(name))
+                }
+                _ => false,
             };
             has_target
                 && match &fault.action {
                     Some(name) => self.actions.iter().any(|action| action.name == *name),
-                    None => FaultKind::by_name(&fault.kind).is_some_and(|kind| {
+                    None => fault.known_kind().is_some_and(|kind| {
                         schedule.kinds.contains(kind.name) && !is_destructive(kind)
                     }),
                 }
@@ -309,9 +312,9 @@ impl Sweep {
             },
             stimulus: own.clone(),
             kind: backlog.kind,
-            restarted: target.clone().filter(|target| {
-                own.faults[0].restarts() && self.schedule.servers.contains(target)
-            }),
+            restarted: target
+                .clone()
+                .filter(|target| own.faults[0].restarts() && target.single_name().is_some()),
             target,
             aims: Vec::new(),
             busy: 0.0,
@@ -363,7 +366,7 @@ impl Sweep {
             kind: event.pair_name(episode.kind),
             stimulus: own.clone(),
         };
-        let start = (episode.from, episode.target.as_deref());
+        let start = (episode.from, episode.target.as_ref());
         let paces = self.schedule.add_aim(aim, episode.kind, start, &scope);
         episode.longest = episode.longest.max(paces);
         episode.busy += paces
@@ -381,19 +384,19 @@ impl Sweep {
     }
 
     /// Adds the faults of a stimulus. Returns the target of the first.
-    pub fn repeat(&mut self, stimulus: &Stimulus) -> Option<String> {
+    pub fn repeat(&mut self, stimulus: &Stimulus) -> Option<NodeSelector> {
         let (schedule, mut first_target) = (&mut self.schedule, None);
         for fault in &stimulus.faults {
             let target = self.scope.victim.as_ref().unwrap_or(&fault.target);
             let mut actions = self.actions.iter();
             let action = match actions.find(|action| Some(&action.name) == fault.action.as_ref()) {
-                Some(action) => schedule.invoke_on(action, target),
-                None => schedule.action(FaultKind::by_name(&fault.kind)?, target),
+                Some(action) => schedule.invoke_on(action, Some(target)),
+                None => schedule.action(fault.known_kind()?, target),
             };
-            first_target.get_or_insert_with(|| action.target.clone());
+            first_target.get_or_insert_with(|| action.nodes().cloned());
             let (at, lasts) = (fault.at / schedule.pace, fault.lasts / schedule.pace);
             schedule.add(self.now + at, lasts, action);
         }
-        first_target
+        first_target.flatten()
     }
 }

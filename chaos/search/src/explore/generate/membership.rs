@@ -7,8 +7,9 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::schedule::Schedule;
-use crate::explore::candidate::fault::Action;
+use super::specs;
 use crate::explore::kinds::weighted;
+use paxosctl_engine::fault::NodeSelector;
 use paxosctl_engine::fault::add::ADD;
 use paxosctl_engine::fault::partition::PARTITION;
 use paxosctl_engine::fault::remove::REMOVE;
@@ -103,10 +104,12 @@ impl Schedule {
             if let Some(bystander) = bystander.filter(|bystander| *bystander != server)
                 && self.chance(0.4)
             {
-                let (crash, delay) = (self.crash(&bystander), self.between(0.03, 0.15));
+                let crash = self.crash(&NodeSelector::node(&bystander));
+                let delay = self.between(0.03, 0.15);
                 self.add_after(previous, gap + delay / self.pace, 0.05 / self.pace, crash);
             }
-            self.add_after(previous, gap, 0.0, Action::on(kind, &server));
+            let change = specs::on(kind, &NodeSelector::node(&server));
+            self.add_after(previous, gap, 0.0, change);
             previous = self.len();
             now += gap + CHANGE_SECONDS / self.pace;
             voters.forget(&server);
@@ -130,13 +133,13 @@ impl Schedule {
         }
         victims.truncate(self.rng.random_range(1..=voters.spare()));
         voters.intact.retain(|server| !victims.contains(server));
-        let target = victims.join(",");
+        let target = NodeSelector::nodes(&victims);
         voters.lost.extend(victims);
         let (kind, mut lasts) = (self.pick_kind(&weighted(true)), self.instant());
-        self.add_after(previous, gap, lasts, Action::on(kind, &target));
+        self.add_after(previous, gap, lasts, specs::on(kind, &target));
         if self.kinds.contains(PARTITION.name) && self.chance(0.7) {
             lasts += self.between(0.5, 1.5) / self.pace;
-            self.accompany_last(lasts, Action::on(&PARTITION, &format!("{target} | rest")));
+            self.accompany_last(lasts, specs::on(&PARTITION, &target));
         }
         lasts + self.restart
     }

@@ -16,6 +16,7 @@ pub(super) mod races;
 mod scenarios;
 pub(super) mod schedule;
 mod side_stalls;
+pub(super) mod specs;
 pub(super) mod strategies;
 mod survey;
 pub(super) mod sweep;

@@ -8,8 +8,7 @@
 use rand::RngExt;
 
 use super::schedule::Schedule;
-use crate::explore::candidate::fault::Action;
-use paxosctl_engine::fault::FaultKind;
+use super::specs::{self, Direction};
 use paxosctl_engine::fault::delay::DELAY;
 use paxosctl_engine::fault::kill::KILL;
 use paxosctl_engine::fault::partition::PARTITION;
@@ -18,6 +17,7 @@ use paxosctl_engine::fault::power_off::POWER_OFF;
 use paxosctl_engine::fault::search::millis;
 use paxosctl_engine::fault::slow_disk::SLOW_DISK;
 use paxosctl_engine::fault::stop::STOP;
+use paxosctl_engine::fault::{FaultKind, NodeSelector};
 
 /// The paces for which a server is slow before it leaves.
 const LAG: f64 = 1.8;
@@ -63,7 +63,7 @@ const MANNERS: [(Manner, [u32; 2]); 10] = [
 
 #[derive(Debug)]
 struct Absence {
-    target: String,
+    target: NodeSelector,
     from: f64,
     manner: Manner,
 }
@@ -152,9 +152,12 @@ impl Schedule {
     }
 
     /// The servers that leave next. Each target returns at its own time.
-    fn leaving(&mut self, open: &[Absence]) -> Vec<String> {
+    fn leaving(&mut self, open: &[Absence]) -> Vec<NodeSelector> {
         let mut present = self.shuffled();
-        present.retain(|server| open.iter().all(|absence| absence.target != *server));
+        present.retain(|server| {
+            open.iter()
+                .all(|absence| absence.target.single_name() != Some(server.as_str()))
+        });
         let (leader, followers) = self.leader_and_followers();
         let minority = ((self.servers.len() - 1) / 2).max(1);
         match self.rng.random_range(0..20) {
@@ -163,9 +166,9 @@ impl Schedule {
             0 | 1 => vec![self.one_target()],
             2..8 => vec![leader],
             8 | 9 if open.is_empty() => vec![followers],
-            8..12 => present,
-            12..16 => vec![present[..minority.min(present.len())].join(",")],
-            _ => vec![present.swap_remove(0)],
+            8..12 => Vec::from_iter(present.iter().map(|name| NodeSelector::node(name))),
+            12..16 => vec![NodeSelector::nodes(&present[..minority.min(present.len())])],
+            _ => vec![NodeSelector::node(&present[0])],
         }
     }
 
@@ -183,9 +186,8 @@ impl Schedule {
 
     /// Delays a server's messages in two steps, each too small for a failure detector. Its peers then retry requests,
     /// and lack its latest writes. Returns the time at which that ends.
-    fn lag(&mut self, at: f64, target: &str) -> f64 {
-        let parameters = format!(", by: {}", self.duration(0.22, 0.45));
-        let delay = Action::with(&DELAY, &format!("{target} -> rest"), &parameters);
+    fn lag(&mut self, at: f64, target: &NodeSelector) -> f64 {
+        let delay = specs::delay(Direction::Outbound.links(target), self.duration(0.22, 0.45));
         for offset in [0.0, LAG / 4.0] {
             self.add(at + offset, LAG - offset, delay.clone());
         }
@@ -193,7 +195,7 @@ impl Schedule {
     }
 
     fn add_absence(&mut self, absence: &Absence, until: f64) {
-        let (target, from, (process, messages)) = (&*absence.target, absence.from, absence.manner);
+        let (target, from, (process, messages)) = (&absence.target, absence.from, absence.manner);
         let lasts = until.min(self.end) - from;
         // For this long, a server that is back can answer clients from its old state.
         let unaware = match process {
@@ -209,14 +211,17 @@ impl Schedule {
                 self.add(from, lasts + unaware, cut);
             }
             Messages::Held => {
-                let link = match process {
-                    Process::Paused => "rest -> {}",
-                    Process::Crashed => "{} -> rest",
-                    _ => self.pick(&[("rest -> {}", 1), ("{} -> rest", 1), ("{} <-> rest", 2)]),
+                let direction = match process {
+                    Process::Paused => Direction::Inbound,
+                    Process::Crashed => Direction::Outbound,
+                    _ => self.pick(&[
+                        (Direction::Inbound, 1),
+                        (Direction::Outbound, 1),
+                        (Direction::Both, 2),
+                    ]),
                 };
                 let held = HOLD_LEAD + lasts + unaware;
-                let parameters = format!(", by: {}", millis(held * self.pace));
-                let hold = Action::with(&DELAY, &link.replace("{}", target), &parameters);
+                let hold = specs::delay(direction.links(target), millis(held * self.pace));
                 // After the heal, TCP's retransmissions overtake the held packets and deliver everything at once.
                 let replay = self.between(0.4, 1.0);
                 self.add(from - HOLD_LEAD, held + replay, hold);
@@ -224,13 +229,10 @@ impl Schedule {
         }
         let action = match process {
             Process::Running => return,
-            Process::Paused => Action::on(&PAUSE, target),
+            Process::Paused => specs::on(&PAUSE, target),
             Process::Crashed => self.crash(target),
-            Process::Stopped => Action::on(&STOP, target),
-            Process::Stalled => {
-                let parameters = format!(", by: {}", millis(lasts * self.pace));
-                Action::with(&SLOW_DISK, target, &parameters)
-            }
+            Process::Stopped => specs::on(&STOP, target),
+            Process::Stalled => specs::slow_disk(target, millis(lasts * self.pace)),
         };
         self.add(from, lasts, action);
     }

@@ -10,14 +10,15 @@
 use rand::seq::SliceRandom;
 
 use super::schedule::Schedule;
-use crate::explore::candidate::fault::Action;
+use super::specs;
+use crate::explore::candidate::fault::watchable;
 use crate::explore::corpus::Corpus;
 use crate::explore::corpus::event::Event;
 use paxosctl_engine::fault::kill::KILL;
 use paxosctl_engine::fault::partition::PARTITION;
 use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::torn_write::TORN_WRITE;
-use paxosctl_engine::plan::emit::quoted;
+use paxosctl_engine::fault::{FaultSpec, NodeSelector};
 
 /// The paces by which two absences overlap, so that no message reaches the returning servers from the leaving ones.
 const OVERLAP: f64 = 0.1;
@@ -40,22 +41,25 @@ impl Schedule {
             order[minority..].shuffle(&mut self.rng);
             let (absent, present) = order.split_at(minority);
             let (leaving, witnesses) = present.split_at(minority);
+            let first_witness = NodeSelector::node(&witnesses[0]);
+            let [absent, leaving, witnesses] =
+                [absent, leaving, witnesses].map(NodeSelector::nodes);
             let mut lasts = phase * self.between(0.8, 1.25);
             if self.chance(tear_share) {
                 // The witnesses must recover from a torn write, and keep what they acknowledge afterwards. A server that
                 // catches up writes large batches, which span the sector boundary that a tear needs.
                 let down = self.between(1.8, 3.0);
-                self.add(at, down, torn_log(&witnesses.join(","), corpus));
+                self.add(at, down, torn_log(&witnesses, corpus));
                 lasts += down;
             }
             lasts += if draws_event { 1.5 } else { 0.0 };
-            self.absence(at, lasts + OVERLAP, &absent.join(","));
+            self.absence(at, lasts + OVERLAP, &absent);
             at += lasts;
             if self.chance(crash_share) {
-                let (crash, down) = (self.crash(&witnesses.join(",")), self.instant());
+                let (crash, down) = (self.crash(&witnesses), self.instant());
                 self.add(at, down, crash);
             }
-            handovers.push((at, leaving.join(","), witnesses[0].clone()));
+            handovers.push((at, leaving, first_witness));
             order.rotate_left(minority);
         }
         let events = corpus.common_events();
@@ -68,14 +72,14 @@ impl Schedule {
     }
 
     /// Takes servers out of the quorum.
-    fn absence(&mut self, at: f64, lasts: f64, servers: &str) {
+    fn absence(&mut self, at: f64, lasts: f64, servers: &NodeSelector) {
         let kind = self.pick_kind(&[(&PARTITION, 6), (&PAUSE, 2), (&KILL, 1)]);
         if *kind == KILL {
             let crash = self.crash(servers);
             return self.add(at, lasts, crash);
         }
         if *kind == PAUSE {
-            self.add(at, lasts - UNAWARE, Action::on(kind, servers));
+            self.add(at, lasts - UNAWARE, specs::on(kind, servers));
         }
         let cut = self.action(&PARTITION, servers);
         self.add(at, lasts, cut);
@@ -83,12 +87,19 @@ impl Schedule {
 
     /// Begins the handover that is due at `at` when the witness reaches an event, such as a step of a snapshot. The
     /// witness then enters the next quorum in exactly that state.
-    fn early_handover(&mut self, at: f64, leaving: &str, witness: &str, event: &Event) {
+    fn early_handover(
+        &mut self,
+        at: f64,
+        leaving: &NodeSelector,
+        witness: &NodeSelector,
+        event: &Event,
+    ) {
         const LEAD: f64 = 2.5;
         if at >= self.end {
             return;
         }
-        let when = event.on(witness).armed_at(at - LEAD);
+        let watched = watchable(witness).expect("a server with events");
+        let when = event.on(watched).armed_at(at - LEAD);
         let cut = self.action(&PARTITION, leaving);
         self.add_triggered(when.clone(), 1, LEAD, cut);
         let (crash, down) = (self.crash(witness), self.instant());
@@ -97,9 +108,10 @@ impl Schedule {
 }
 
 /// A torn write to the WAL, if its name is known.
-fn torn_log(servers: &str, corpus: &Corpus) -> Action {
+fn torn_log(servers: &NodeSelector, corpus: &Corpus) -> FaultSpec {
+    let tear = specs::on(&TORN_WRITE, servers);
     match corpus.most_synced() {
-        Some(file) => Action::with(&TORN_WRITE, servers, &format!(", file: {}", quoted(file))),
-        None => Action::on(&TORN_WRITE, servers),
+        Some(files) => specs::only_files(tear, files),
+        None => tear,
     }
 }

@@ -11,13 +11,13 @@ use super::aim::MAX_CLOCK_READS;
 use super::episodes::{CLOCK_SHARE, Sweep};
 use super::traffic::Volume::{Heavy, Light, Moderate};
 use crate::explore::Explorer;
-use crate::explore::candidate::fault::{Action, When};
+use crate::explore::candidate::fault::When;
 use crate::explore::corpus::event::Event;
 use crate::explore::corpus::ledger::{Aim, Entry};
 use crate::explore::corpus::order::Waiting;
 use crate::explore::trial::Trial;
-use paxosctl_engine::fault::FaultKind;
 use paxosctl_engine::fault::step::STEP;
+use paxosctl_engine::fault::{FaultKind, FaultSpec, NodeSelector};
 use paxosctl_engine::plan::Failpoint;
 
 /// The name of the strategy.
@@ -89,7 +89,8 @@ impl Explorer {
         let schedule = &mut sweep.schedule;
         schedule.end = sweep.now;
         if schedule.chance(CRASH_SHARE) {
-            let crash = schedule.crash(sweep.scope.victim.as_deref().unwrap_or("servers"));
+            let victim = sweep.scope.victim.as_ref();
+            let crash = schedule.crash(victim.unwrap_or(&NodeSelector::Servers));
             let down = schedule.instant();
             schedule.end += down;
             schedule.add(sweep.now, down, crash);
@@ -162,16 +163,13 @@ impl Sweep {
         }
     }
 
-    fn invoke(&mut self, action: &SafeAction) -> Action {
-        let victim = self.scope.victim.as_deref().unwrap_or_default();
-        self.schedule.invoke_on(action, victim)
+    fn invoke(&mut self, action: &SafeAction) -> FaultSpec {
+        self.schedule.invoke_on(action, self.scope.victim.as_ref())
     }
 
     /// The trigger at a failpoint, on the server of `fault` if a trigger can watch that one.
-    fn failpoint(&mut self, event: &Event, fault: Option<&Action>, from: f64) -> When {
-        let mut target = fault.map(|fault| &fault.target);
-        target.take_if(|name| *name != "leader" && !self.schedule.servers.contains(name));
-        let mut when = event.on(self.scope.watched(target.map(String::as_str)));
+    fn failpoint(&mut self, event: &Event, fault: Option<&FaultSpec>, from: f64) -> When {
+        let mut when = event.on(self.scope.watched(fault.and_then(FaultSpec::nodes)));
         // A later call of a function may be in another state than the first.
         let calls = match event {
             Event::Failpoint(Failpoint::ClockRead) => MAX_CLOCK_READS,

@@ -6,8 +6,9 @@
 use rand::RngExt;
 
 use super::schedule::Schedule;
-use crate::explore::candidate::fault::Action;
-use paxosctl_engine::fault::delay::DELAY;
+use super::specs::{self, Direction};
+use paxosctl_engine::fault::FaultSpec;
+use paxosctl_engine::fault::NodeSelector::{self, All, Clients, Follower, Leader, Servers};
 use paxosctl_engine::fault::duplicate::DUPLICATE;
 use paxosctl_engine::fault::kill::KILL;
 use paxosctl_engine::fault::partition::PARTITION;
@@ -46,12 +47,12 @@ impl Schedule {
         let (leader, followers) = self.leader_and_followers();
         let lasts = self.between(1.8, 4.0);
         let minority = match self.servers.len() > 4 && self.has_leader && self.chance(0.4) {
-            true => "leader,follower".to_owned(),
+            true => NodeSelector::Several(vec![Leader, Follower]),
             false => leader.clone(),
         };
         if self.chance(0.25) {
             // A leader that wakes up does not know that time has passed.
-            self.add(at, lasts, Action::on(&PAUSE, &leader));
+            self.add(at, lasts, specs::on(&PAUSE, &leader));
             let cut = self.action(&PARTITION, &leader);
             self.add(at, lasts + 0.7, cut);
         } else {
@@ -60,7 +61,7 @@ impl Schedule {
         }
         let mut next = at + lasts + self.between(0.1, 1.0);
         if self.chance(0.5) {
-            let target = self.pick(&[(followers.as_str(), 2), ("servers", 1)]);
+            let target = self.pick(&[(&followers, 2), (&Servers, 1)]);
             let (crash, down) = (self.crash(target), self.instant());
             self.add(next, down, crash);
             next += self.between(0.3, 1.0);
@@ -70,7 +71,7 @@ impl Schedule {
 
     /// All servers crash together, so only synced data survives. One of them may stay away while the others go on.
     fn blackout(&mut self, at: f64) -> f64 {
-        let (crash, down) = (self.crash("servers"), self.instant());
+        let (crash, down) = (self.crash(&Servers), self.instant());
         self.add(at, down, crash);
         if self.chance(0.5) {
             let (absent, lasts) = (self.any_server(), self.between(1.5, 3.0));
@@ -99,19 +100,26 @@ impl Schedule {
         };
         let (left, right) = sides.split_at(sides.len() / 2);
         let lasts = self.between(4.0, 8.0);
-        let bridge = format!("{} | {}", left.join(","), right.join(","));
-        self.add(at, lasts, Action::on(&PARTITION, &bridge));
+        let voter = &NodeSelector::node(voter);
+        self.add(
+            at,
+            lasts,
+            specs::partition(&[left, right].map(NodeSelector::nodes)),
+        );
         if self.chance(0.7) {
             // Latency keeps votes in flight, and delays the winner's first append, which would reveal it to the voter.
-            let parameters = format!(", by: {}", self.duration(0.05, 0.35));
-            let link = format!("{voter} <-> rest");
-            self.add(at, lasts, Action::with(&DELAY, &link, &parameters));
+            let latency = self.duration(0.05, 0.35);
+            self.add(
+                at,
+                lasts,
+                specs::delay(Direction::Both.links(voter), latency),
+            );
         }
         let mut now = at;
         while now < at + lasts {
             if self.chance(0.3) {
                 // Both sides start an election, from the same term.
-                let (crash, down) = (self.crash("servers"), self.instant());
+                let (crash, down) = (self.crash(&Servers), self.instant());
                 self.add(now, down, crash);
                 now += self.between(0.5, 1.0);
             }
@@ -131,7 +139,7 @@ impl Schedule {
         for _ in 0..self.rng.random_range(3..8) {
             let target = match follows_leader {
                 true => self.leader(),
-                false => self.shuffled()[..minority].join(","),
+                false => NodeSelector::nodes(&self.shuffled()[..minority]),
             };
             let action = match self.chance(0.25) {
                 true => self.crash(&target),
@@ -162,17 +170,16 @@ impl Schedule {
     fn lost_responses(&mut self, at: f64) -> f64 {
         let leader = self.leader();
         let lasts = self.between(0.4, 2.0);
-        let links = [
-            ("servers -> clients", 2),
-            ("{} -> rest", 1),
-            ("rest -> {}", 2),
-        ];
-        let link = self.pick(&links).replace("{}", &leader);
-        self.add(at, lasts, Action::on(&PARTITION, &link));
+        let cut = self.pick(&[
+            (specs::cut_one_way(&Servers, &Clients), 2),
+            (Direction::Outbound.cut(&leader), 1),
+            (Direction::Inbound.cut(&leader), 2),
+        ]);
+        self.add(at, lasts, cut);
         let then = at + lasts * self.between(0.3, 1.0);
         let action = match self.rng.random_range(0..4) {
-            0 => Action::with(&RESET, "all <-> servers", ""),
-            1 => self.crash("servers"),
+            0 => FaultSpec::new(&RESET, specs::both_ways(&All, &Servers)),
+            1 => self.crash(&Servers),
             _ => self.crash(&leader),
         };
         let down = self.between(0.1, 1.5);
@@ -202,12 +209,11 @@ impl Schedule {
     fn late_messages(&mut self, at: f64) -> f64 {
         let lasts = self.between(2.5, 5.0);
         for kind in [&REORDER, &DUPLICATE] {
-            let action = self.action(kind, "servers");
+            let action = self.action(kind, &Servers);
             self.add(at, lasts, action);
         }
         let (slow, held) = (self.one_target(), self.between(1.0, 2.5));
-        let parameters = format!(", by: {}", millis(held * self.pace));
-        let delay = Action::with(&DELAY, &format!("{slow} -> rest"), &parameters);
+        let delay = specs::delay(Direction::Outbound.links(&slow), millis(held * self.pace));
         self.add(at + 0.5, held, delay);
         let (leader, down) = (self.leader(), self.between(0.8, 2.0));
         let (crash, then) = (self.crash(&leader), self.between(0.8, lasts));
@@ -223,16 +229,19 @@ impl Schedule {
         else {
             return self.crash_loop(at);
         };
+        let (candidate, voters) = (NodeSelector::node(candidate), NodeSelector::nodes(voters));
         let downtimes = [self.between(0.02, 0.1), self.between(0.4, 0.8)];
-        for (target, down) in [candidate, &voters.join(",")].into_iter().zip(downtimes) {
+        for (target, down) in [&candidate, &voters].into_iter().zip(downtimes) {
             let crash = self.crash(target);
             self.add(at, down, crash);
         }
         let (campaign, held) = (self.between(1.2, 2.2), self.between(2.5, 4.5));
-        let parameters = format!(", by: {}", millis(held * self.pace));
-        let delay = Action::with(&DELAY, &format!("rest -> {candidate}"), &parameters);
+        let delay = specs::delay(
+            Direction::Inbound.links(&candidate),
+            millis(held * self.pace),
+        );
         self.add(at, campaign + held, delay);
-        let cut = Action::on(&PARTITION, &format!("{candidate} -> rest"));
+        let cut = Direction::Outbound.cut(&candidate);
         self.add(at + campaign, held, cut);
         at + campaign + held + self.between(1.0, 2.0)
     }

@@ -4,26 +4,25 @@
 //! is silently left out, so scenarios need not know what the system claims.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
-use super::aim::TRIGGER;
-use crate::explore::candidate::fault::{Action, Cause, PlannedFault, Start, When};
+use super::specs::{self, Direction};
+use crate::explore::candidate::fault::{Cause, PlannedFault, Start, When};
 use crate::explore::corpus::ledger::Aim;
 use crate::explore::corpus::stimulus::Injection;
 use crate::explore::kinds::{profile, restarts};
+use paxosctl_engine::fault::NodeSelector::{self, Followers, Leader, Servers, Trigger};
 use paxosctl_engine::fault::isolate::ISOLATE;
 use paxosctl_engine::fault::kill::KILL;
 use paxosctl_engine::fault::partition::PARTITION;
 use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::power_off::POWER_OFF;
 use paxosctl_engine::fault::search::{log_uniform, millis, pick_by_weight};
-use paxosctl_engine::fault::{FaultKind, HealPolicy, ParameterDraw, SelectorKind};
-
-/// The selector of all links between servers.
-pub(in crate::explore) const PEER_LINKS: &str = "servers <-> servers";
+use paxosctl_engine::fault::{FaultKind, FaultSpec, HealPolicy, ParameterDraw, SelectorKind};
 
 /// The share of a fault's duration after which its server is killed, if it needs a restart, and for which that server stays down.
 const RESTART_SHARE: f64 = 0.05;
@@ -45,7 +44,7 @@ pub(in crate::explore) struct Schedule {
     pub spared: Vec<String>,
     pub has_leader: bool,
     /// Targets for the roles of a system that has several.
-    pub role_targets: Vec<String>,
+    pub role_targets: Vec<NodeSelector>,
     pub kinds: BTreeSet<&'static str>,
     /// Whether the search uses `kill`, even if this schedule's own kinds lack it.
     may_restart: bool,
@@ -101,8 +100,8 @@ impl Schedule {
         }
     }
 
-    /// A random duration between these numbers of paces, as text.
-    pub fn duration(&mut self, low: f64, high: f64) -> String {
+    /// A random duration between these numbers of paces.
+    pub fn duration(&mut self, low: f64, high: f64) -> Duration {
         millis(self.between(low, high) * self.pace)
     }
 
@@ -120,26 +119,36 @@ impl Schedule {
         servers
     }
 
-    pub fn any_server(&mut self) -> String {
-        self.shuffled().swap_remove(0)
+    /// One selector for each of [`Schedule::targets`], in a random order.
+    pub fn each_server(&mut self) -> Vec<NodeSelector> {
+        let servers = self.shuffled();
+        servers
+            .iter()
+            .map(|name| NodeSelector::node(name))
+            .collect()
+    }
+
+    pub fn any_server(&mut self) -> NodeSelector {
+        NodeSelector::node(&self.shuffled()[0])
     }
 
     /// Targets for the leader and for all other servers. Without a leader probe, a random server stands in.
-    pub fn leader_and_followers(&mut self) -> (String, String) {
-        let mut servers = self.shuffled();
-        match (self.has_leader, servers.len()) {
-            (_, 1) => (servers[0].clone(), servers.remove(0)),
-            (true, _) => ("leader".to_owned(), "followers".to_owned()),
-            (false, _) => (servers.remove(0), servers.join(",")),
+    pub fn leader_and_followers(&mut self) -> (NodeSelector, NodeSelector) {
+        let servers = self.shuffled();
+        let first = NodeSelector::node(&servers[0]);
+        match &servers[1..] {
+            [] => (first.clone(), first),
+            _ if self.has_leader => (Leader, Followers),
+            others => (first, NodeSelector::nodes(others)),
         }
     }
 
-    pub fn leader(&mut self) -> String {
+    pub fn leader(&mut self) -> NodeSelector {
         self.leader_and_followers().0
     }
 
     /// One server, and more often than not the leader.
-    pub fn one_target(&mut self) -> String {
+    pub fn one_target(&mut self) -> NodeSelector {
         if !self.role_targets.is_empty() && self.chance(0.3) {
             let picked = self.role_targets.choose(&mut self.rng);
             return picked.expect("not empty").clone();
@@ -151,64 +160,66 @@ impl Schedule {
     }
 
     /// Mostly one server, but sometimes a majority or all of them.
-    pub fn any_target(&mut self) -> String {
+    pub fn any_target(&mut self) -> NodeSelector {
         let majority = self.servers.len() / 2 + 1;
         match self.rng.random_range(0..20) {
-            0 | 1 => "servers".to_owned(),
-            2 | 3 => self.shuffled()[..majority].join(","),
+            0 | 1 => Servers,
+            2 | 3 => NodeSelector::nodes(&self.shuffled()[..majority]),
             4 => self.leader_and_followers().1,
             _ => self.one_target(),
         }
     }
 
-    /// A fault of this kind with random parameters. `target` names servers; a link fault affects their links.
-    pub fn action(&mut self, kind: &'static FaultKind, target: &str) -> Action {
-        // A selector could give the restart another server than the fault.
-        let is_named = ["servers", TRIGGER].contains(&target)
-            || target
-                .split(',')
-                .all(|name| self.servers.iter().any(|it| it == name));
-        let server = (profile(kind).needs_restart && !is_named).then(|| self.any_server());
-        let target = server.as_deref().unwrap_or(target);
-        let link = match (target, self.rng.random_range(0..4)) {
-            ("servers", _) => PEER_LINKS.to_owned(),
-            (_, 0) => format!("{target} -> rest"),
-            (_, 1) => format!("rest -> {target}"),
-            _ => format!("{target} <-> rest"),
+    /// A fault of this kind with random parameters. `target` selects servers; a link fault affects their links.
+    pub fn action(&mut self, kind: &'static FaultKind, target: &NodeSelector) -> FaultSpec {
+        // Another selector could give the restart another server than the fault.
+        let is_fixed = matches!(target, Servers | Trigger | NodeSelector::Named(_));
+        let server = (profile(kind).needs_restart && !is_fixed).then(|| self.any_server());
+        let target = server.as_ref().unwrap_or(target);
+        let links = match (target, self.rng.random_range(0..4)) {
+            (Servers, _) => specs::peer_links(),
+            (_, 0) => Direction::Outbound.links(target),
+            (_, 1) => Direction::Inbound.links(target),
+            _ => Direction::Both.links(target),
         };
         let parameters = (profile(kind).parameters)(&mut ParameterDraw {
             percent: self.rng.random_range(5..45),
             rng: &mut self.rng,
             pace: self.pace,
         });
-        match kind.target {
-            SelectorKind::Links => Action::with(kind, &link, &parameters),
-            SelectorKind::Groups => Action::on(kind, &format!("{target} | rest")),
-            _ if parameters.is_empty() => Action::on(kind, target),
-            _ => Action::with(kind, target, &parameters),
+        let mut fault = match kind.target {
+            SelectorKind::Links => FaultSpec::new(kind, links),
+            _ => specs::on(kind, target),
+        };
+        for (key, value) in parameters {
+            fault = fault.with_param(key, value);
         }
+        fault
     }
 
     /// A fault that terminates the targets at once. Power loss is preferred, since it includes a kill.
-    pub fn crash(&mut self, target: &str) -> Action {
+    pub fn crash(&mut self, target: &NodeSelector) -> FaultSpec {
         let kind = self.pick_kind(&[(&POWER_OFF, 4), (&KILL, 1)]);
         self.action(kind, target)
     }
 
     /// A fault that cuts one server off from its peers. Mostly its clients still reach it.
-    pub fn cut_off(&mut self, target: &str) -> Action {
+    pub fn cut_off(&mut self, target: &NodeSelector) -> FaultSpec {
         match self.pick_kind(&[(&PARTITION, 8), (&PAUSE, 1), (&ISOLATE, 1)]) {
             kind if *kind == PARTITION => {
-                let shapes = [("{} | rest", 5), ("{} -> rest", 1), ("rest -> {}", 1)];
-                let shape = self.pick(&shapes);
-                Action::on(&PARTITION, &shape.replace("{}", target))
+                let directions = [
+                    (Direction::Both, 5),
+                    (Direction::Outbound, 1),
+                    (Direction::Inbound, 1),
+                ];
+                self.pick(&directions).cut(target)
             }
-            kind => Action::on(kind, target),
+            kind => specs::on(kind, target),
         }
     }
 
     /// Adds a fault at a fixed time, shortened so that it heals by the end.
-    pub fn add(&mut self, at: f64, lasts: f64, action: Action) {
+    pub fn add(&mut self, at: f64, lasts: f64, action: FaultSpec) {
         if at < self.end && self.kinds.contains(action.kind.name) {
             let lasts = lasts.min(self.end - at);
             self.push(Start::At(at), lasts, action);
@@ -221,7 +232,7 @@ impl Schedule {
         at: f64,
         (interval, times): (f64, u32),
         lasts: f64,
-        action: Action,
+        action: FaultSpec,
     ) {
         if self.kinds.contains(action.kind.name) {
             self.push(Start::Every(at, interval, times), lasts, action);
@@ -229,14 +240,14 @@ impl Schedule {
     }
 
     /// Adds a fault that waits for an event.
-    pub fn add_triggered(&mut self, when: When, times: u32, lasts: f64, action: Action) {
+    pub fn add_triggered(&mut self, when: When, times: u32, lasts: f64, action: FaultSpec) {
         if self.kinds.contains(action.kind.name) {
             self.push(Start::When(when, times), lasts, action);
         }
     }
 
     /// Adds a fault, and before it the restart that it needs, so that the next fault waits for the longer of the two.
-    fn push(&mut self, start: Start, lasts: f64, action: Action) {
+    fn push(&mut self, start: Start, lasts: f64, action: FaultSpec) {
         let needs_restart = action.kind.search.is_some_and(|it| it.needs_restart);
         // The delay of the restart would stall the thread that the trigger holds.
         let stalls = matches!(&start, Start::When(when, _) if when.holds_thread());
@@ -246,12 +257,12 @@ impl Schedule {
                 Start::At(at) | Start::Every(at, ..) => *at += RESTART_SHARE * lasts,
                 Start::When(when, _) => *when.delay.get_or_insert(0.0) += RESTART_SHARE * lasts,
             }
-            let action = Action::on(&KILL, &action.target);
+
             self.items.push(PlannedFault {
                 id: 0,
                 start,
                 lasts: RESTART_SHARE * lasts,
-                action,
+                spec: FaultSpec::new(&KILL, action.on.clone()),
                 aim: None,
             });
         }
@@ -259,17 +270,17 @@ impl Schedule {
             id: 0,
             start,
             lasts,
-            action,
+            spec: action,
             aim: None,
         });
     }
 
     /// Whether one of its faults is likely to cause the events of an earlier run's fault.
     pub fn has_like(&self, fault: &Injection) -> bool {
-        self.items.iter().any(|PlannedFault { action, .. }| {
-            let is_same =
-                action.kind.name == fault.kind && action.name() == fault.action.as_deref();
-            is_same || (restarts(action.kind) && fault.restarts())
+        self.items.iter().any(|PlannedFault { spec, .. }| {
+            let is_same = Some(spec.kind) == fault.known_kind()
+                && spec.action_name() == fault.action.as_deref();
+            is_same || (restarts(spec.kind) && fault.restarts())
         })
     }
 
@@ -281,7 +292,7 @@ impl Schedule {
     }
 
     /// Adds a fault that begins together with the last one.
-    pub fn accompany_last(&mut self, lasts: f64, action: Action) {
+    pub fn accompany_last(&mut self, lasts: f64, action: FaultSpec) {
         if let Some(last) = self.items.last()
             && self.kinds.contains(action.kind.name)
         {
@@ -301,12 +312,12 @@ impl Schedule {
     }
 
     /// Adds a fault that begins `gap` after the servers of the previous fault are ready again.
-    pub fn add_after_recovery(&mut self, gap: f64, lasts: f64, action: Action) {
+    pub fn add_after_recovery(&mut self, gap: f64, lasts: f64, action: FaultSpec) {
         self.add_after(self.len(), gap, lasts, action);
     }
 
     /// Adds a fault for a system that tolerates only one faulty server. Returns the paces that it takes.
-    pub fn add_in_turn(&mut self, lasts: f64, action: Action) -> f64 {
+    pub fn add_in_turn(&mut self, lasts: f64, action: FaultSpec) -> f64 {
         // Readiness is observed after a restart, but not after a partition, so the gap must allow for a rejoin.
         let gap = if self.is_empty() {
             self.end.min(4.0) / 2.0
@@ -322,13 +333,13 @@ impl Schedule {
         gap + lasts + restart
     }
 
-    /// Directs all further faults at one random server, and returns its name.
-    pub fn single_out(&mut self) -> String {
+    /// Directs all further faults at one random server, and returns it.
+    pub fn single_out(&mut self) -> NodeSelector {
         let victim = self.any_server();
         self.spared = self
             .servers
             .iter()
-            .filter(|it| **it != victim)
+            .filter(|server| victim.single_name() != Some(server.as_str()))
             .cloned()
             .collect();
         (self.has_leader, self.role_targets) = (false, Vec::new());
@@ -336,7 +347,7 @@ impl Schedule {
     }
 
     /// Like [`Schedule::add_after_recovery`], after the fault with this number, or from the start for 0.
-    pub fn add_after(&mut self, number: usize, gap: f64, lasts: f64, action: Action) {
+    pub fn add_after(&mut self, number: usize, gap: f64, lasts: f64, action: FaultSpec) {
         match number {
             0 => self.add(gap, lasts, action),
             previous => {

@@ -3,10 +3,10 @@
 use rand::RngExt;
 
 use super::scenarios::SCENARIOS;
-use super::schedule::{PEER_LINKS, Schedule};
-use crate::explore::candidate::fault::Action;
+use super::schedule::Schedule;
+use super::specs;
 use crate::explore::kinds::{profile, weighted};
-use paxosctl_engine::fault::delay::DELAY;
+use paxosctl_engine::fault::NodeSelector::{Clients, Follower, Followers, Servers};
 use paxosctl_engine::fault::drop::DROP;
 use paxosctl_engine::fault::duplicate::DUPLICATE;
 use paxosctl_engine::fault::kill::KILL;
@@ -16,8 +16,9 @@ use paxosctl_engine::fault::power_off::POWER_OFF;
 use paxosctl_engine::fault::reorder::REORDER;
 use paxosctl_engine::fault::search::millis;
 use paxosctl_engine::fault::slow_disk::SLOW_DISK;
-use paxosctl_engine::fault::{FaultKind, HealPolicy, SelectorKind};
-use paxosctl_engine::plan::emit::quoted;
+use paxosctl_engine::fault::{
+    FaultKind, FaultSpec, HealPolicy, ParamValue, PartitionShape, SelectorKind,
+};
 
 /// Bounds on the seconds by which each sync of a slow recovery is delayed. Within them, the delay follows the time of a restart.
 const SLOW_SYNC: (f64, f64) = (0.03, 1.5);
@@ -103,18 +104,15 @@ pub(super) enum Background {
 impl Schedule {
     pub(super) fn background(&mut self, background: Background) {
         let by = self.between(0.01, 0.15) * self.pace;
-        let latency = |by: f64| format!(", by: {}, jitter: {}", millis(by), millis(by / 2.0));
+        let latency = |links, by: f64| {
+            let jitter = ParamValue::Time(millis(by / 2.0));
+            specs::delay(links, millis(by)).with_param("jitter", jitter)
+        };
         let action = match background {
             Background::None => return,
-            Background::PeerLatency => Action::with(&DELAY, PEER_LINKS, &latency(by)),
-            Background::ClientLatency => {
-                Action::with(&DELAY, "servers -> clients", &latency(by.min(0.05)))
-            }
-            Background::SlowSyncs => Action::with(
-                &SLOW_DISK,
-                "servers",
-                &format!(", by: {}", millis(by / 2.0)),
-            ),
+            Background::PeerLatency => latency(specs::peer_links(), by),
+            Background::ClientLatency => latency(specs::link(&Servers, &Clients), by.min(0.05)),
+            Background::SlowSyncs => specs::slow_disk(&Servers, millis(by / 2.0)),
             Background::Noise => return self.noise(),
         };
         self.add(0.0, self.end, action);
@@ -128,18 +126,19 @@ impl Schedule {
             at += self.between(0.7, 2.0);
             let by = self.between(0.25, 1.0) * self.restart * self.pace;
             let by = by.clamp(SLOW_SYNC.0, SLOW_SYNC.1);
-            let parameters = match wal {
-                Some(files) if self.chance(0.7) => {
-                    format!(", by: {}, file: {}", millis(by), quoted(files))
-                }
-                _ => format!(", by: {}", millis(by / SYNCS_PER_WAL_SYNC)),
-            };
+            let is_only_wal = wal.is_some() && self.chance(0.7);
             let (target, down) = (self.any_target(), self.instant());
             let (crash, lasts) = (
                 self.crash(&target),
                 down + 2.5 * self.restart + 2.0 * by / self.pace,
             );
-            self.add(at, lasts, Action::with(&SLOW_DISK, &target, &parameters));
+            let slow_disk = match wal {
+                Some(files) if is_only_wal => {
+                    specs::only_files(specs::slow_disk(&target, millis(by)), files)
+                }
+                _ => specs::slow_disk(&target, millis(by / SYNCS_PER_WAL_SYNC)),
+            };
+            self.add(at, lasts, slow_disk);
             self.add(at, down, crash);
             at += lasts;
         }
@@ -156,15 +155,16 @@ impl Schedule {
     }
 
     fn noise(&mut self) {
-        let within = format!(", within: {}", self.duration(0.03, 3.0));
-        for (kind, chance, most, more) in [
-            (&DUPLICATE, 0.7, 100, ""),
-            (&REORDER, 0.8, 35, &within),
-            (&DROP, 0.3, 15, ""),
+        let on_peers = |kind| FaultSpec::new(kind, specs::peer_links());
+        let within = ParamValue::Time(self.duration(0.03, 3.0));
+        for (fault, chance, max_percent) in [
+            (on_peers(&DUPLICATE), 0.7, 100),
+            (on_peers(&REORDER).with_param("within", within), 0.8, 35),
+            (on_peers(&DROP), 0.3, 15),
         ] {
-            let parameters = format!("{more}, probability: {}%", self.rng.random_range(3..most));
+            let share = ParamValue::percent(self.rng.random_range(3..max_percent));
             if self.chance(chance) {
-                self.add(0.0, self.end, Action::with(kind, PEER_LINKS, &parameters));
+                self.add(0.0, self.end, fault.with_param("probability", share));
             }
         }
     }
@@ -191,7 +191,7 @@ impl Schedule {
                 {
                     self.one_target()
                 }
-                None if spares_leader => self.pick(&[("follower", 2), ("followers", 1)]).to_owned(),
+                None if spares_leader => self.pick(&[(Follower, 2), (Followers, 1)]),
                 None => self.any_target(),
             };
             let shortest = profile(kind).lasts.0;
@@ -252,18 +252,18 @@ impl Schedule {
         }
     }
 
-    fn dense_action(&mut self, kind: &'static FaultKind) -> Action {
-        let (one, servers) = (self.one_target(), self.shuffled());
+    fn dense_action(&mut self, kind: &'static FaultKind) -> FaultSpec {
+        let (one, servers) = (self.one_target(), self.each_server());
         match kind {
             _ if [&POWER_OFF, &KILL].contains(&kind) => {
                 let target = self.any_target();
                 self.action(kind, &target)
             }
             _ if *kind == PARTITION && servers.len() > 2 => match self.rng.random_range(0..10) {
-                0 => Action::on(kind, "halves"),
-                1 => Action::on(kind, "bridge"),
-                2 if servers.len() > 4 => Action::on(kind, "majorities-ring"),
-                2 | 3 => Action::on(kind, &format!("{} -> {}", servers[0], servers[1])),
+                0 => specs::shaped_partition(PartitionShape::Halves),
+                1 => specs::shaped_partition(PartitionShape::Bridge(None)),
+                2 if servers.len() > 4 => specs::shaped_partition(PartitionShape::MajoritiesRing),
+                2 | 3 => specs::cut_one_way(&servers[0], &servers[1]),
                 _ => self.cut_off(&one),
             },
             _ => self.action(kind, &one),
@@ -290,14 +290,14 @@ impl Schedule {
         self.add(from, lasts, action);
         if self.chance(0.4) {
             // The others restart from their own snapshots, and the absent server's last term is long past.
-            let (crash, down) = (self.crash("servers"), self.instant());
+            let (crash, down) = (self.crash(&Servers), self.instant());
             let at = from + lasts * self.between(0.3, 0.9);
             self.add(at, down, crash);
         }
         let mut now = from + lasts;
         if self.chance(0.4) {
             let kind = self.pick_kind(&[(&REORDER, 2), (&DUPLICATE, 2), (&SLOW_DISK, 1)]);
-            let action = self.action(kind, "servers");
+            let action = self.action(kind, &Servers);
             self.add(now, 3.0, action);
         }
         for _ in 0..self.rng.random_range(0..3) {
@@ -312,6 +312,6 @@ impl Schedule {
         let kind = self.pick_kind(&weighted(true));
         let (target, at) = (self.one_target(), self.end * self.between(0.1, 0.5));
         let lasts = self.between(0.1, 3.0);
-        self.add(at, lasts, Action::on(kind, &target));
+        self.add(at, lasts, specs::on(kind, &target));
     }
 }

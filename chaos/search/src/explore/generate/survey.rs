@@ -7,7 +7,6 @@ use crate::explore::kinds::restarts;
 use crate::explore::modes::Mode;
 use crate::explore::profile::Profile;
 use crate::explore::trial::Trial;
-use paxosctl_engine::fault::FaultKind;
 use paxosctl_engine::fault::isolate::ISOLATE;
 use paxosctl_engine::fault::kill::KILL;
 use paxosctl_engine::fault::partition::PARTITION;
@@ -15,6 +14,7 @@ use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::power_off::POWER_OFF;
 use paxosctl_engine::fault::step::STEP;
 use paxosctl_engine::fault::stop::STOP;
+use paxosctl_engine::fault::{FaultKind, NodeSelector};
 
 impl Profile {
     pub(in crate::explore) fn survey(&self, name: String, limits: &Limits) -> Option<Trial> {
@@ -23,21 +23,21 @@ impl Profile {
             sweep.schedule.pace,
             self.timing.usual_restart().as_secs_f64(),
         );
-        let injection = |kind: &FaultKind, target: &str, paces: f64| Injection {
+        let injection = |kind: &FaultKind, target: &NodeSelector, paces: f64| Injection {
             kind: kind.name.to_owned(),
             action: None,
             armed: None,
-            target: target.to_owned(),
+            target: target.clone(),
             at: 0.0,
             lasts: paces * pace,
             ready: if restarts(kind) { ready } else { 0.0 },
         };
         let [follower, leader] = if sweep.schedule.has_leader && self.sizes[0] > 1 {
-            ["follower", "leader"].map(str::to_owned)
+            [NodeSelector::Follower, NodeSelector::Leader]
         } else {
             [
                 sweep.schedule.any_server(),
-                sweep.schedule.targets().swap_remove(0),
+                NodeSelector::node(&sweep.schedule.targets()[0]),
             ]
         };
         let claimed = |kinds: [&'static FaultKind; 3]| {
@@ -54,7 +54,11 @@ impl Profile {
         ];
         let actions = sweep.actions.iter().map(|action| Injection {
             action: Some(action.name.clone()),
-            ..injection(&STEP, "servers", if action.removes { 3.0 } else { 0.0 })
+            ..injection(
+                &STEP,
+                &NodeSelector::Servers,
+                if action.removes { 3.0 } else { 0.0 },
+            )
         });
         let limit = self.sweep_limit() * 2.0 / pace;
         for fault in Vec::from_iter(outages.into_iter().chain(actions)) {

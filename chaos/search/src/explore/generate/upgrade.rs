@@ -6,9 +6,9 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::schedule::Schedule;
-use crate::explore::candidate::fault::{Action, Argument};
-use paxosctl_engine::fault::FaultKind;
+use super::specs;
 use paxosctl_engine::fault::restart::RESTART;
+use paxosctl_engine::fault::{FaultKind, FaultSpec, NodeSelector, Selector};
 use paxosctl_engine::system::Release;
 
 /// The seconds that a graceful stop may take, and the factor for the second and the third attempt at the upgrade.
@@ -22,14 +22,15 @@ impl Schedule {
         mut servers: Vec<String>,
         rolls_back: bool,
         is_plain: bool,
-    ) -> Vec<Action> {
+    ) -> Vec<FaultSpec> {
         self.kinds.insert(RESTART.name);
         servers.shuffle(&mut self.rng);
         if rolls_back && !is_plain {
             servers.truncate(self.rng.random_range(1..=servers.len() + 1));
         }
-        let restart =
-            |server: &String, release| Action::new(&RESTART, server, Argument::Release(release));
+        let restart = |server: &String, release| {
+            specs::restart(Selector::Nodes(NodeSelector::node(server)), release)
+        };
         let mut steps = Vec::new();
         for (index, server) in servers.iter().enumerate() {
             steps.push(restart(server, Release::Current));
@@ -51,7 +52,7 @@ impl Schedule {
     }
 
     /// Spreads the steps over the run, which is extended if they need more time.
-    pub(super) fn upgrade(&mut self, steps: Vec<Action>) {
+    pub(super) fn upgrade(&mut self, steps: Vec<FaultSpec>) {
         let count = steps.len() as f64 + 1.0;
         let interval = (self.end / count).max(self.restart + 0.7);
         self.end = interval * count;
@@ -63,7 +64,7 @@ impl Schedule {
     /// Each step waits until the system has recovered. A fault of this kind follows some of them.
     pub(super) fn upgrade_in_turn(
         &mut self,
-        steps: Vec<Action>,
+        steps: Vec<FaultSpec>,
         kind: Option<&'static FaultKind>,
         attempt: u32,
     ) {

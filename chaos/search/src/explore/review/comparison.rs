@@ -9,7 +9,6 @@ use super::decisions::has_open_check;
 use super::findings::findings;
 use super::{Recorded, has_traffic};
 use crate::explore::Explorer;
-use crate::explore::candidate::fault::Argument;
 use crate::explore::queue::Rank;
 use crate::explore::summary::finding::{Finding, Origin};
 use crate::explore::trial::{Purpose, Trial};
@@ -184,12 +183,8 @@ impl Explorer {
             } else {
                 0
             };
-            for fault in candidate
-                .faults
-                .iter_mut()
-                .filter(|it| *it.action.kind == RESTART && !release.is_current())
-            {
-                fault.action.argument = Argument::Release(release);
+            if !release.is_current() {
+                candidate.restart_with(release);
             }
             let name = format!("comparison-{}-{}", index + 1, number + 1);
             self.queue.add(

@@ -220,8 +220,8 @@ impl Explorer {
                 continue;
             }
             if let Some(coverage) = activity.events.get_mut(&event.to_string()) {
-                coverage.faults.insert(fault.action.kind.name.to_owned());
-            } else if event.is_function() && fault.aim.is_none() && *fault.action.kind == STALL {
+                coverage.faults.insert(fault.spec.kind.name.to_owned());
+            } else if event.is_function() && fault.aim.is_none() && *fault.spec.kind == STALL {
                 self.corpus.ledger.add_side_stall(event);
             }
         }

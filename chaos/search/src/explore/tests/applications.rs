@@ -117,7 +117,7 @@ fn faults_are_aimed_at_the_starts_and_ends_of_commands() {
     });
     explorer.learn(&explorer.baseline(), vocabulary);
     let plans = search_plans(&explorer, 30);
-    for trigger in ["when: {starts: \"order\"", "when: {ends: \"order\""] {
+    for trigger in ["when: {starts: order", "when: {ends: order"] {
         assert!(
             plans.iter().any(|it| it.source.contains(trigger)),
             "{trigger}"

@@ -109,16 +109,20 @@ pub(super) fn learn_from(explorer: &mut Explorer, trial: &Trial, plan: &Plan, re
 }
 
 /// The one server that a fault can make faulty, as a name or a selector; `None` if it may hit several.
-fn victim(plan: &Plan, fault: &Fault) -> Option<String> {
-    let line = plan.source.lines().nth(fault.line - 1)?;
+fn victim(fault: &Fault) -> Option<String> {
+    let watched = match fault.when.as_ref().map(|when| &when.event) {
+        Some(TriggerEvent::Match(Match { server, .. }) | TriggerEvent::Prints { server, .. }) => {
+            server.to_string()
+        }
+        Some(TriggerEvent::Ready(server)) => server.as_ref()?.to_string(),
+        _ => String::new(),
+    };
+    let selectors = format!("{} {watched}", fault.spec.on);
     let mut targets = BTreeSet::new();
-    for word in line.split(|ch: char| !ch.is_ascii_alphanumeric() && ch != '_') {
+    for word in selectors.split(|ch: char| !ch.is_ascii_alphanumeric() && ch != '_') {
         match word {
             "servers" | "followers" | "all" | "halves" | "bridge" | "majorities" => return None,
-            "s1" | "s2" | "s3" | "s4" | "s5" | "leader" | "follower" | "random" => {
-                targets.insert(word.to_owned())
-            }
-            "any" if line.contains("{any: ") || line.contains("reads_clock: any") => {
+            "s1" | "s2" | "s3" | "s4" | "s5" | "leader" | "follower" | "random" | "any" => {
                 targets.insert(word.to_owned())
             }
             _ => false,
@@ -148,7 +152,7 @@ fn assert_within_claim(plan: &Plan, claimed: &BTreeSet<&str>, spared: Option<&[S
         );
         if fault.spec.effect().is_permanent() {
             assert!(
-                faults.len() == 1 && fault.times == 1 && victim(plan, fault).is_some(),
+                faults.len() == 1 && fault.times == 1 && victim(fault).is_some(),
                 "{text}"
             );
             assert!(
@@ -166,7 +170,7 @@ fn assert_within_claim(plan: &Plan, claimed: &BTreeSet<&str>, spared: Option<&[S
     let victims = Vec::from_iter(
         faults
             .iter()
-            .map(|fault| victim(plan, fault).unwrap_or_else(|| panic!("{text}"))),
+            .map(|fault| victim(fault).unwrap_or_else(|| panic!("{text}"))),
     );
     let may_be_spared = |victim: &String| {
         spared.contains(victim) || (!spared.is_empty() && !plan.servers().contains(victim))

@@ -215,3 +215,29 @@ fn a_plan_that_was_not_repeated_or_not_triggered_gets_a_note() {
         assert!(!notes.contains("no time was left"), "{notes}");
     }
 }
+
+#[test]
+fn a_ledger_keeps_the_text_of_its_targets_and_commands() {
+    for target in ["leader", "follower", "servers", "s2", "s1,s3"] {
+        let event = r#"{"command":["ends","order"]}"#;
+        let fault =
+            format!(r#"{{"kind":"kill","target":"{target}","at":0.0,"lasts":1.0,"ready":0.5}}"#);
+        let text = format!(
+            r#"{{"version":1,"events":[[{event},{{"stimuli":[{{"faults":[{fault}]}}]}}]]}}"#
+        );
+        let saved = Ledger::from_json(&text).expect("a ledger").json();
+        assert!(saved.contains(event) && saved.contains(&fault), "{saved}");
+    }
+}
+
+#[test]
+fn a_file_pattern_that_no_plan_can_have_is_neither_inherited_nor_learned() {
+    let text = r#"{"version":1,"system":"kv","events":[[{"file":["syncs","../x"]},{}],[{"file":["syncs","wal"]},{}]]}"#;
+    let mut explorer = Explorer::new(described(3, ""), 1, Some(FAILOVER));
+    explorer.inherit(vec![Ledger::from_json(text).expect("a ledger")]);
+    let mut vocabulary = Vocabulary::default();
+    vocabulary.add_file_operations("syncs", "a[", 1);
+    explorer.learn(&explorer.baseline(), vocabulary);
+    let events = explorer.ledger().events.keys().map(ToString::to_string);
+    assert_eq!(Vec::from_iter(events), ["syncs `wal`"]);
+}

@@ -76,10 +76,7 @@ fn growth_from_one_member_needs_a_run_with_evidence_of_a_join() {
     let next = explorer.search(100).expect("a proposal");
     assert_eq!(next.candidate.members, Some(1));
     let last = next.candidate.faults.last().expect("faults");
-    assert_eq!(
-        (last.action.kind.name, &*last.action.target),
-        ("kill", "s1")
-    );
+    assert_eq!(last.spec.to_string(), "kill s1");
     record(&mut explorer, &next, settled(Outcome::Holds));
     assert_eq!(explorer.report.verdict(), Verdict::Pass);
 }

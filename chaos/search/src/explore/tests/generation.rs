@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::explore::candidate::fault::{PlannedFault, Start};
 use crate::explore::review::reached;
-use paxosctl_engine::fault::FaultEffect;
+use paxosctl_engine::fault::{FaultEffect, NodeSelector};
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::result::InconclusiveCause;
 use paxosctl_engine::schedule::{self, ClusterView, injection_rng};
@@ -112,13 +112,16 @@ fn data_that_is_too_large_to_read_lowers_the_load_and_is_no_suspicion() {
 fn only_safe_actions_run_and_the_others_are_reported() {
     let mut explorer = calibrated(described(3, ACTIONS), 1);
     for trial in (1..=100).filter_map(|number| explorer.search(number)) {
-        for line in trial.body().lines().filter(|line| line.contains(", do: ")) {
-            assert!(!line.contains("promote") && !line.contains("add"), "{line}");
+        for fault in plan_of(&explorer, &trial).faults {
+            let Some(action) = fault.spec.action_name() else {
+                continue;
+            };
+            assert!(!["promote", "add"].contains(&action), "{fault:?}");
             assert!(
-                !line.contains("resign") || line.contains("leader"),
-                "{line}"
+                action != "resign" || fault.spec.selects(&NodeSelector::Leader),
+                "{fault:?}"
             );
-            assert_eq!(line.contains("remove"), line.contains("for: "), "{line}");
+            assert_eq!(action == "remove", fault.lasts.is_some(), "{fault:?}");
         }
     }
     record_search(&mut explorer, 60, |plan| {
@@ -157,8 +160,7 @@ fn actions_stay_within_a_spared_majority() {
             );
             assert!(
                 previous.id == plan.faults[index - 1].id
-                    || (before.action.name().is_some()
-                        && fault.action.target == before.action.target)
+                    || (before.spec.action_name().is_some() && fault.spec.on == before.spec.on)
             );
             let after = plan::TriggerEvent::After(previous.id.clone());
             assert_eq!(plan.faults[index].when, Some(after.into()));
@@ -267,9 +269,13 @@ fn with_a_spared_majority_an_action_overlaps_only_faults_on_its_own_server() {
             .filter(|it| awaited(&it[0]) == awaited(&it[1]))
         {
             overlaps += 1;
-            assert_eq!(pair[0].action.target, pair[1].action.target);
+            assert_eq!(pair[0].spec.on, pair[1].spec.on);
             assert!(
-                ["s1", "s2", "s3"].contains(&&*pair[0].action.target),
+                pair[0]
+                    .spec
+                    .nodes()
+                    .and_then(NodeSelector::single_name)
+                    .is_some(),
                 "{}",
                 trial.body()
             );

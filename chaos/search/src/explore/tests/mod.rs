@@ -361,10 +361,12 @@ fn the_victory_line_is_one_that_only_the_leader_prints() {
     explorer.learn(&explorer.baseline(), vocabulary);
     let trials = (1..30).filter_map(|number| explorer.search(number));
     let elections = trials.filter(|trial| trial.purpose == Purpose::Search("elections"));
-    let text: String = elections.map(|trial| trial.body()).collect();
-    assert!(text.contains("takes charge of term"), "{text}");
-    let mut triggers = text.lines().filter(|line| line.contains("when:"));
-    assert!(triggers.all(|line| line.contains("takes charge of term")));
+    let faults = elections.flat_map(|trial| plan_of(&explorer, &trial).faults);
+    let triggers = Vec::from_iter(faults.filter_map(|fault| Some(fault.when?.to_string())));
+    assert!(!triggers.is_empty());
+    for trigger in triggers {
+        assert!(trigger.contains("takes charge of term"), "{trigger}");
+    }
 }
 
 #[test]
@@ -400,7 +402,7 @@ fn consecutive_quorums_share_one_server_and_triggers_aim_at_it() {
             panic!("{pair:?}");
         };
         assert!(
-            pair[0].action.target != pair[1].action.target && *handover < began + pair[0].lasts,
+            pair[0].spec.on != pair[1].spec.on && *handover < began + pair[0].lasts,
             "{pair:?}"
         );
     }

@@ -12,6 +12,7 @@ use crate::explore::corpus::ledger::{Aim, AimOutcome, Entry};
 use crate::explore::corpus::order::Selection;
 use crate::explore::corpus::stimulus::{Injection, Stimulus};
 use crate::explore::generate::races::RACES;
+use paxosctl_engine::fault::NodeSelector;
 use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::plan::Failpoint;
 
@@ -26,7 +27,7 @@ fn add_call(entry: &mut Entry, run: u64, time: f64) {
     let defrag = [Injection {
         kind: "do".to_owned(),
         action: Some("defrag".to_owned()),
-        target: "s1".to_owned(),
+        target: NodeSelector::node("s1"),
         at: 5.0,
         lasts: 0.0,
         ready: 1.0,
@@ -318,7 +319,7 @@ fn side_stalls_need_the_claim_of_pauses_and_keep_to_one_server_if_a_majority_is_
         let faults = runs[0].0.candidate.faults.iter();
         BTreeSet::from_iter(faults.filter_map(|fault| match &fault.start {
             Start::When(when, _) => match &when.cause {
-                Cause::Event(Event::Failpoint(_), server) => Some(server.clone()),
+                Cause::Event(Event::Failpoint(_), server) => Some(server.to_string()),
                 _ => None,
             },
             _ => None,

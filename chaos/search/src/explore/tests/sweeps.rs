@@ -7,6 +7,7 @@ use super::*;
 use crate::explore::corpus::event::Event;
 use crate::explore::corpus::ledger::Pair;
 use crate::explore::corpus::{NAMED_INTEREST, Progress};
+use paxosctl_engine::fault::NodeSelector;
 use paxosctl_engine::plan::{Arming, Failpoint, TriggerEvent};
 
 pub(super) const LEADER: &str = "leader: {run: probe}";
@@ -513,7 +514,7 @@ fn a_partition_without_sides_is_not_repeated() {
         .flat_map(|stimulus| &mut stimulus.faults);
     assert!(
         faults
-            .map(|fault| fault.target = "servers".to_owned())
+            .map(|fault| fault.target = NodeSelector::Servers)
             .count()
             > 0
     );
