@@ -64,6 +64,7 @@ pub mod stop;
 pub mod torn_write;
 pub mod wipe;
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::panic::RefUnwindSafe;
 use std::time::Duration;
@@ -242,6 +243,12 @@ impl ParamError {
     }
 }
 
+impl fmt::Display for FaultKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name)
+    }
+}
+
 impl fmt::Debug for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name)
@@ -255,6 +262,19 @@ impl PartialEq for FaultKind {
 }
 
 impl Eq for FaultKind {}
+
+/// Kinds are ordered by name.
+impl Ord for FaultKind {
+    fn cmp(&self, other: &FaultKind) -> Ordering {
+        self.name.cmp(other.name)
+    }
+}
+
+impl PartialOrd for FaultKind {
+    fn partial_cmp(&self, other: &FaultKind) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl FaultKind {
     /// A kind that has no parameters, is never generated or explored, and is supported by every system.

@@ -78,7 +78,7 @@ impl Explorer {
                 Facility::Clocks => *kind == paxosctl_engine::fault::clock::CLOCK,
                 Facility::PreviousRelease => false,
             };
-            if is_needed && self.profile.kinds.remove(kind.name) {
+            if is_needed && self.profile.kinds.remove(kind) {
                 self.report.kind_mut(kind.name).status = KindStatus::Unavailable;
                 omitted.push(format!("`{}`", kind.name));
             } else if is_needed {
@@ -105,7 +105,7 @@ impl Explorer {
     }
 
     /// The kinds that the run of this name does without, because they never take effect, as a slow sync on a server that never syncs.
-    pub(super) fn idle_kinds(&self, run: &str) -> Vec<&'static str> {
+    pub(super) fn idle_kinds(&self, run: &str) -> Vec<&'static FaultKind> {
         let mut kinds = FaultKind::explored();
         let mut rng = self.profile.rng(&format!("{run} idle kinds"));
         kinds.retain(|(kind, profile)| {
@@ -116,7 +116,7 @@ impl Explorer {
                 .is_some_and(|used| used.effective == 0 && used.injected >= IDLE_INJECTIONS);
             is_idle && !profile.needs_claim && !rng.random_bool(IDLE_SHARE)
         });
-        kinds.into_iter().map(|(kind, _)| kind.name).collect()
+        kinds.into_iter().map(|(kind, _)| kind).collect()
     }
 
     /// Enters every kind that can be injected into the report, and the claimed kinds into the search.
@@ -146,7 +146,7 @@ impl Explorer {
                 false => KindStatus::Unclaimed,
             };
             self.report.kind_mut(kind.name).status = status;
-            self.profile.kinds.extend(is_claimed.then_some(kind.name));
+            self.profile.kinds.extend(is_claimed.then_some(kind));
         }
     }
 }

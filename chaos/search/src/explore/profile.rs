@@ -10,6 +10,7 @@ use super::modes::Mode;
 use super::review::saturation::WriteLimit;
 use super::subject::Subject;
 use super::timing::Timing;
+use paxosctl_engine::fault::FaultKind;
 use paxosctl_engine::plan::DiskKind;
 use paxosctl_engine::workload::Model;
 
@@ -18,7 +19,7 @@ pub(super) struct Profile {
     pub subject: Subject,
     seed: u64,
     /// The fault kinds that the search combines.
-    pub kinds: BTreeSet<&'static str>,
+    pub kinds: BTreeSet<&'static FaultKind>,
     /// The workloads and cluster sizes that passed without faults. The first of each is the default.
     pub workloads: Vec<Model>,
     pub sizes: Vec<u16>,

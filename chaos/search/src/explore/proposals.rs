@@ -12,6 +12,7 @@ use super::modes::Mode;
 use super::subject::weight;
 use super::summary::obligations::{Need, State};
 use super::trial::Trial;
+use paxosctl_engine::fault::FaultKind;
 use paxosctl_engine::fault::stop::STOP;
 
 /// After this many attempts, an obligation is left to the other sources.
@@ -25,7 +26,7 @@ pub(super) struct Attempts {
     /// The workloads that got a run with a single fault kind.
     pub simplified: BTreeSet<String>,
     /// For each kind, the runs in a row in which it alone caused a violation.
-    pub failures_alone: BTreeMap<&'static str, u32>,
+    pub failures_alone: BTreeMap<&'static FaultKind, u32>,
 }
 
 /// The runs for one obligation.
@@ -132,7 +133,7 @@ impl Explorer {
             } => {
                 let mut workloads = profile.workloads_with_modes().into_iter();
                 let kind = match kind {
-                    Some(kind) => Some(*profile.kinds.get(kind.as_str())?),
+                    Some(kind) => Some(*profile.kinds.get(FaultKind::by_name(kind)?)?),
                     None => None,
                 };
                 Request {
@@ -166,7 +167,7 @@ impl Explorer {
             strategy,
             volume: Some(volume),
             action,
-            kind: [Some(STOP.name), None][round % 2],
+            kind: [Some(&STOP), None][round % 2],
             ..Request::default()
         }
     }

@@ -50,8 +50,10 @@ pub(super) struct Screenings {
 impl Trial {
     /// The kind that the trial tries alone.
     pub(super) fn single_kind(&self) -> Option<&'static FaultKind> {
-        let mut kinds = FaultKind::explored().into_iter().map(|(kind, _)| kind);
-        kinds.find(|kind| self.purpose == Purpose::Alone(kind.name))
+        match self.purpose {
+            Purpose::Alone(kind) => Some(kind),
+            _ => None,
+        }
     }
 }
 
@@ -104,7 +106,7 @@ impl Explorer {
         let mut kinds: Vec<_> = replaced.iter().filter_map(Trial::single_kind).collect();
         if kinds.is_empty() {
             kinds = vec![&KILL, &PARTITION];
-            kinds.retain(|kind| self.profile.kinds.contains(kind.name));
+            kinds.retain(|kind| self.profile.kinds.contains(kind));
         }
         let mut schedule =
             self.profile

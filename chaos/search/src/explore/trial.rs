@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::candidate::Candidate;
 use super::generate::dimensions::Choice;
 use super::summary::obligations::Need;
+use paxosctl_engine::fault::FaultKind;
 use paxosctl_engine::system::Release;
 
 /// One generated plan.
@@ -46,9 +47,9 @@ pub(super) enum Purpose {
     /// Another workload, mode or cluster size, without faults.
     Variant,
     /// One fault kind alone, to measure the failover time.
-    Failover(&'static str),
+    Failover(&'static FaultKind),
     /// One fault kind alone.
-    Alone(&'static str),
+    Alone(&'static FaultKind),
     /// Several fault kinds, one after the other, and perhaps an untried workload.
     Screening,
     /// A run of the search, with the name of its strategy.

@@ -5,10 +5,6 @@ use paxosctl_engine::fault::{
     PartitionShape, Selector, ServerMode,
 };
 
-pub(super) fn named(name: &str) -> NodeSelector {
-    NodeSelector::Named(vec![name.to_owned()])
-}
-
 /// Generates variants of a fault's parts, most promising first. Not all are simpler; [`super::complexity`] decides that.
 pub(super) struct FaultSimplifier {
     /// All servers, starting with those that the fault probably affects.
@@ -54,10 +50,14 @@ impl FaultSimplifier {
     }
 
     fn nodes(&self, on: &NodeSelector) -> Vec<NodeSelector> {
-        let servers = || self.guesses.iter().map(|server| named(server));
+        let servers = || self.guesses.iter().map(|server| NodeSelector::node(server));
         match on {
             NodeSelector::Balancer | NodeSelector::Role(_) => Vec::new(),
-            NodeSelector::Clients => self.clients.iter().map(|client| named(client)).collect(),
+            NodeSelector::Clients => self
+                .clients
+                .iter()
+                .map(|client| NodeSelector::node(client))
+                .collect(),
             NodeSelector::Named(names) => {
                 let lists = simpler_lists(names, &|_| Vec::new());
                 lists.into_iter().map(NodeSelector::Named).collect()
@@ -97,7 +97,7 @@ impl FaultSimplifier {
 
     fn partitions(&self, partition: &Partition) -> Vec<Partition> {
         let alone = self.guesses.iter().map(|server| {
-            let alone = vec![GroupMember::Nodes(named(server))];
+            let alone = vec![GroupMember::Nodes(NodeSelector::node(server))];
             Partition::Groups(vec![alone, vec![GroupMember::Rest]])
         });
         let mut simpler: Vec<Partition> = alone.collect();

@@ -3,7 +3,7 @@
 
 use super::Shrinker;
 use super::complexity::complexity;
-use super::simplify_faults::{FaultSimplifier, named};
+use super::simplify_faults::FaultSimplifier;
 use paxosctl_engine::fault::{FaultSpec, GroupMember, NodeSelector, Partition, Selector};
 use paxosctl_engine::plan::Fault;
 use paxosctl_engine::schedule::{
@@ -121,7 +121,7 @@ fn groups(cut: &[(String, String)]) -> Option<Vec<Vec<GroupMember>>> {
     });
     let member = |node: &&String| match node.as_str() {
         "balancer" => GroupMember::Nodes(NodeSelector::Balancer),
-        name => GroupMember::Nodes(named(name)),
+        name => GroupMember::Nodes(NodeSelector::node(name)),
     };
     fits.then(|| {
         let groups = groups.iter();

@@ -14,6 +14,7 @@ use super::modes::Mode;
 use super::subject::Subject;
 use fault::PlannedFault;
 use load::{Load, Operations};
+use paxosctl_engine::fault::FaultKind;
 use paxosctl_engine::fault::restart::RESTART;
 use paxosctl_engine::fault::search::millis;
 use paxosctl_engine::plan::{Plan, emit};
@@ -87,11 +88,8 @@ impl Candidate {
         ))
     }
 
-    pub fn kinds(&self) -> BTreeSet<&'static str> {
-        self.faults
-            .iter()
-            .map(|fault| fault.spec.kind.name)
-            .collect()
+    pub fn kinds(&self) -> BTreeSet<&'static FaultKind> {
+        self.faults.iter().map(|fault| fault.spec.kind).collect()
     }
 
     /// Makes every restart start this release.

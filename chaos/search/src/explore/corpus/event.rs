@@ -64,12 +64,12 @@ impl Event {
         matches!(self, Event::Failpoint(place) if *place != Failpoint::ClockRead)
     }
 
-    /// The name of its pair with a fault kind. At a function, all crashes share one pair.
-    pub fn pair_name(&self, kind: &FaultKind) -> &'static str {
+    /// The kind under which the ledger counts its pair with `kind`. At a function, all crashes share one pair.
+    pub fn pair_kind(&self, kind: &'static FaultKind) -> &'static FaultKind {
         if self.is_function() && *kind == POWER_OFF {
-            KILL.name
+            &KILL
         } else {
-            kind.name
+            kind
         }
     }
 

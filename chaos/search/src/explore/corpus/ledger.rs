@@ -86,7 +86,7 @@ pub(in crate::explore) struct Pair {
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::explore) struct Aim {
     pub event: Event,
-    pub kind: &'static str,
+    pub kind: &'static FaultKind,
     /// The stimulus that is to cause the event.
     pub stimulus: Stimulus,
 }
@@ -202,10 +202,10 @@ impl Ledger {
             let Some(entry) = self.events.get_mut(&aim.event) else {
                 continue;
             };
-            let pair = entry.pairs.entry(aim.kind.to_owned()).or_default();
+            let pair = entry.pairs.entry(aim.kind.name.to_owned()).or_default();
             let is_effective = *outcome == AimOutcome::Effective;
             // All actions share a pair, and each try has only a short time, so a miss says little about it.
-            let is_conclusive = aim.kind != STEP.name;
+            let is_conclusive = *aim.kind != STEP;
             self.gained += u64::from(is_effective && pair.firings == 0);
             *pair = Pair {
                 turn: self.turn,
@@ -307,7 +307,7 @@ impl Ledger {
             let own = kinds
                 .iter()
                 .filter(|(kind, profile)| entry.weight(event, kind, profile) > 0);
-            let mut names = BTreeSet::from_iter(own.map(|(kind, _)| event.pair_name(kind)));
+            let mut names = BTreeSet::from_iter(own.map(|(kind, _)| event.pair_kind(kind).name));
             if has_races
                 && event.is_failpoint()
                 && (entry.is_steady() || !entry.usage.actions.is_empty())

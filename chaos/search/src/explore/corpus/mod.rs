@@ -43,7 +43,7 @@ pub(super) enum Progress {
 pub(super) struct Corpus {
     pub ledger: Ledger,
     /// The kinds that runs in progress try at each event.
-    in_progress: BTreeMap<Event, BTreeSet<&'static str>>,
+    in_progress: BTreeMap<Event, BTreeSet<&'static FaultKind>>,
     /// For each line, the runs without faults in which a single server printed it, at most twice.
     solo_runs: BTreeMap<String, u32>,
     runs_without_faults: u32,
@@ -110,8 +110,10 @@ impl Corpus {
             first.get_or_insert(aim);
         }
         if let Some(aim) = first.filter(|_| trial.attempt == Attempt::First) {
-            self.ledger.sweeps.entry(aim.kind.to_owned()).or_default()
-                [usize::from(aim.event.is_failpoint())] += 1;
+            self.ledger
+                .sweeps
+                .entry(aim.kind.name.to_owned())
+                .or_default()[usize::from(aim.event.is_failpoint())] += 1;
         }
     }
 
@@ -123,7 +125,7 @@ impl Corpus {
         }
     }
 
-    fn is_in_progress(&self, event: &Event, kind: &str) -> bool {
+    fn is_in_progress(&self, event: &Event, kind: &FaultKind) -> bool {
         self.in_progress
             .get(event)
             .is_some_and(|kinds| kinds.contains(kind))
@@ -136,7 +138,7 @@ impl Corpus {
     }
 
     /// Events of a single run, and those that sweeps failed to cause, do not count.
-    pub fn progress(&self, kinds: &BTreeSet<&str>) -> Progress {
+    pub fn progress(&self, kinds: &BTreeSet<&FaultKind>) -> Progress {
         let events = self.ledger.events.iter();
         let recurring = events.filter(|(event, entry)| !event.is_failpoint() && entry.runs > 1);
         let are_many = |is_waiting: &dyn Fn(&Event, &Entry) -> bool| {
@@ -145,7 +147,7 @@ impl Corpus {
             waiting.count() * BACKLOG_ONE_IN > recurring.clone().count()
         };
         let mut favoured = FaultKind::explored();
-        favoured.retain(|(kind, _)| kinds.contains(kind.name));
+        favoured.retain(|(kind, _)| kinds.contains(kind));
         let lacks_pair = |event: &Event, entry: &Entry| {
             (favoured.iter()).any(|(kind, profile)| {
                 entry.weight(event, kind, profile) > 1 && !entry.pairs.contains_key(kind.name)

@@ -94,11 +94,11 @@ impl Corpus {
                 let weight = kind
                     .search
                     .map_or(1, |profile| entry.weight(event, kind, &profile));
-                let name = event.pair_name(kind);
-                if weight == 0 || self.is_in_progress(event, name) {
+                let pair_kind = event.pair_kind(kind);
+                if weight == 0 || self.is_in_progress(event, pair_kind) {
                     continue;
                 }
-                let pair = entry.pairs.get(name).copied().unwrap_or_default();
+                let pair = entry.pairs.get(pair_kind.name).copied().unwrap_or_default();
                 let turn = match event {
                     // Each clock read is another one.
                     Event::Failpoint(Failpoint::ClockRead) => 0,
@@ -117,7 +117,7 @@ impl Corpus {
                     entry,
                     kind,
                     turn,
-                    is_foreign: (hash ^ fnv1a(name.bytes())) / 7 % shards != shard - 1,
+                    is_foreign: (hash ^ fnv1a(pair_kind.name.bytes())) / 7 % shards != shard - 1,
                     tier: u8::from(can_wait),
                     pair,
                     cost: cost * f64::from((1 + sweeps) * (1 + pair.firings)) / f64::from(weight),

@@ -124,7 +124,7 @@ impl Schedule {
 
     /// The fault that runs an action, and its target.
     pub(super) fn invoke(&mut self, action: &SafeAction) -> (FaultSpec, NodeSelector) {
-        self.kinds.insert(STEP.name);
+        self.kinds.insert(&STEP);
         let target = action.targets.choose(&mut self.rng).expect("not empty");
         (specs::operator_action(&action.name, target), target.clone())
     }
@@ -173,7 +173,7 @@ impl Schedule {
     pub(super) fn grow(&mut self, action: &SafeAction, crash_share: Option<f64>) {
         let members = self.servers.len().saturating_sub(2).max(1);
         self.members = Some(members as u16);
-        self.kinds.insert(STEP.name);
+        self.kinds.insert(&STEP);
         let newcomers = self.servers[members..].to_vec();
         let gap = self.end / (newcomers.len() + 1) as f64;
         let mut last_addition = 0;
@@ -208,7 +208,7 @@ impl Schedule {
     fn depose_founder(&mut self, last_addition: usize) {
         let founder = NodeSelector::node(&self.servers[0]);
         // Requests to a paused server hang, so the clients may send the others none.
-        let kind = if self.kinds.contains(KILL.name) {
+        let kind = if self.kinds.contains(&KILL) {
             &KILL
         } else {
             &PAUSE

@@ -145,7 +145,7 @@ impl Schedule {
     }
 
     pub(super) fn add_stall(&mut self, when: When, times: u32, lasts: f64) {
-        self.kinds.insert(STALL.name);
+        self.kinds.insert(&STALL);
         self.add_triggered(when, times, lasts, specs::on(&STALL, &Trigger));
     }
 

@@ -80,7 +80,6 @@ impl Explorer {
         let mut trials = self.failover_trials(attempt, time_left);
         for trial in &mut trials {
             if let Purpose::Failover(kind) = trial.purpose
-                && let Some(kind) = FaultKind::by_name(kind)
                 && self.expected_duration(trial) > time_left
             {
                 *trial = self.failover_trial(kind, "1", OUTAGES[0]);
@@ -120,7 +119,7 @@ impl Explorer {
         let is_measurable = !self.profile.has_load_commands()
             || subject.has_leader()
             || (!subject.has_long_load() && subject.intolerant(self.profile.sizes[0]).is_empty());
-        let is_used = |kind: &&FaultKind| is_measurable && self.profile.kinds.contains(kind.name);
+        let is_used = |kind: &&FaultKind| is_measurable && self.profile.kinds.contains(*kind);
         let crash = [&KILL, &STOP, &PAUSE].into_iter().filter(is_used).take(1);
         crash.chain(Some(&PARTITION).filter(is_used)).collect()
     }
@@ -145,7 +144,7 @@ impl Explorer {
             schedule.add_after_recovery(outage * 0.4, outage, action);
         }
         let length = targets.len() as f64 * outage * 1.4 + 1.0;
-        self.calibration_trial(name, Purpose::Failover(kind.name), None, schedule, length)
+        self.calibration_trial(name, Purpose::Failover(kind), None, schedule, length)
     }
 
     /// The runs that try each other workload, mode, cluster size and claimed fault kind alone, the most important first.
@@ -246,13 +245,13 @@ impl Explorer {
         let mut schedule =
             self.profile
                 .schedule(self.profile.rng(&name), pace, self.profile.sizes[0]);
-        schedule.kinds = [kind.name].into();
+        schedule.kinds = [kind].into();
         if is_destructive(kind) {
             self.profile.spare_intolerant(&mut schedule);
         }
         let length =
             self.try_kind(&mut schedule, kind, !is_destructive(kind)) + self.profile.tail();
-        self.calibration_trial(name, Purpose::Alone(kind.name), workload, schedule, length)
+        self.calibration_trial(name, Purpose::Alone(kind), workload, schedule, length)
     }
 
     /// The paces that a server gets to rejoin, if no second server may be faulty meanwhile.

@@ -10,6 +10,7 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
 use crate::explore::trial::Trial;
+use paxosctl_engine::fault::FaultKind;
 
 /// The factor on the weight of a value whose pairs with the earlier choices are all untried.
 const NOVELTY_FACTOR: f64 = 3.0;
@@ -43,7 +44,7 @@ impl Outcomes {
 pub(in crate::explore) struct Combinations {
     pairs: BTreeSet<[Choice; 2]>,
     values: BTreeMap<Choice, Outcomes>,
-    kinds: BTreeMap<&'static str, Outcomes>,
+    kinds: BTreeMap<&'static FaultKind, Outcomes>,
     all: Outcomes,
 }
 
@@ -72,7 +73,7 @@ impl Combinations {
     }
 
     /// The fault kinds that one run does without, because runs with them are violated more often than others.
-    pub fn avoided_kinds(&self, rng: &mut ChaCha8Rng) -> Vec<&'static str> {
+    pub fn avoided_kinds(&self, rng: &mut ChaCha8Rng) -> Vec<&'static FaultKind> {
         let avoided = self.kinds.iter().filter(|(_, with)| {
             let without = Outcomes {
                 runs: self.all.runs - with.runs,

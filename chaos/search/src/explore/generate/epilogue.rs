@@ -59,7 +59,7 @@ impl Schedule {
                 steps.push((self.action(kind, leader), self.between(1.4, 2.0), 0.3));
             }
         }
-        steps.retain(|(action, ..)| self.kinds.contains(action.kind.name));
+        steps.retain(|(action, ..)| self.kinds.contains(action.kind));
         // The servers first catch up, and so store what the faults did to them.
         let mut gap = self.between(0.3, 1.5) + self.restart / 2.0;
         for (action, lasts, rest) in steps {

@@ -235,9 +235,9 @@ impl Sweep {
             has_target
                 && match &fault.action {
                     Some(name) => self.actions.iter().any(|action| action.name == *name),
-                    None => fault.known_kind().is_some_and(|kind| {
-                        schedule.kinds.contains(kind.name) && !is_destructive(kind)
-                    }),
+                    None => fault
+                        .known_kind()
+                        .is_some_and(|kind| schedule.kinds.contains(kind) && !is_destructive(kind)),
                 }
         })
     }
@@ -363,7 +363,7 @@ impl Sweep {
         }
         let aim = Aim {
             event: event.clone(),
-            kind: event.pair_name(episode.kind),
+            kind: event.pair_kind(episode.kind),
             stimulus: own.clone(),
         };
         let start = (episode.from, episode.target.as_ref());

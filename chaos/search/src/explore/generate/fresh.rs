@@ -55,7 +55,7 @@ pub(in crate::explore) struct Limits {
     pub no_upgrade: bool,
 
     /// Fault kinds that probably cause a known violation.
-    pub withheld: BTreeSet<&'static str>,
+    pub withheld: BTreeSet<&'static FaultKind>,
 }
 
 /// The values that an obligation or a source asks for. The run of an obligation has the default size, and no upgrade unless it asks for one.
@@ -68,7 +68,7 @@ pub(in crate::explore) struct Request {
     pub workload: Option<(Model, Mode)>,
     pub volume: Option<Volume>,
     pub strategy: Option<Strategy>,
-    pub kind: Option<&'static str>,
+    pub kind: Option<&'static FaultKind>,
     pub action: Option<String>,
 }
 
@@ -282,13 +282,13 @@ impl Generator<'_> {
     ) -> Option<Faults> {
         let (profile, request) = (self.profile, &self.request);
         let mut kinds = weighted(false);
-        kinds.retain(|(kind, _)| schedule.kinds.contains(kind.name));
+        kinds.retain(|(kind, _)| schedule.kinds.contains(kind));
         let wants_upgrade = request.need.as_ref().map(|it| it.final_release().is_some());
         let may_upgrade =
             profile.can_upgrade && (!self.limits.no_upgrade || wants_upgrade == Some(true));
         let upgrades = draw.flag("upgrade", wants_upgrade, weight_if(may_upgrade, 25));
         let in_turn = profile.subject.spares_majority()
-            || (upgrades && (self.is_plain() || !profile.kinds.contains(STOP.name)));
+            || (upgrades && (self.is_plain() || !profile.kinds.contains(&STOP)));
         let mut actions = profile.safe_actions(schedule);
         // A restart would start a removed server.
         actions.retain(|it| !(upgrades && (in_turn || it.removes || it.grows.is_some())));
@@ -327,7 +327,7 @@ impl Generator<'_> {
                     !has_operator
                         && weighted(true)
                             .iter()
-                            .any(|it| schedule.kinds.contains(it.0.name)),
+                            .any(|it| schedule.kinds.contains(it.0)),
                     4,
                 ),
             ),
@@ -344,9 +344,9 @@ impl Generator<'_> {
         }
         let strategy = draw.pick("strategy", request.strategy, &strategies)?;
         // The other strategies have plenty of network faults.
-        let names = kinds.iter().map(|(kind, _)| {
+        let foci = kinds.iter().map(|(kind, _)| {
             (
-                kind.name,
+                *kind,
                 match kind.default_effect().heal_policy() {
                     HealPolicy::Healed => 1,
                     _ if is_saturating && **kind == KILL => 40,
@@ -361,7 +361,7 @@ impl Generator<'_> {
         let focus = draw.pick(
             "kind",
             request.kind,
-            &Vec::from_iter(names.filter(|_| has_focus)),
+            &Vec::from_iter(foci.filter(|_| has_focus)),
         );
         // Nothing tells when a new member holds all the data.
         let is_alone = self.is_plain()
@@ -391,10 +391,7 @@ impl Generator<'_> {
                 is_alone.then_some(Epilogue::None),
                 &Epilogue::WEIGHTED,
             )?,
-            focus: focus
-                .and_then(FaultKind::by_name)
-                .or(kinds.first().map(|it| it.0))
-                .unwrap_or(&KILL),
+            focus: focus.or(kinds.first().map(|it| it.0)).unwrap_or(&KILL),
             strategy,
             action,
             upgrades,
@@ -411,12 +408,12 @@ impl Generator<'_> {
         let has_own = !own.is_empty()
             && own
                 .iter()
-                .all(|it| self.profile.kinds.contains(it.spec.kind.name));
+                .all(|it| self.profile.kinds.contains(it.spec.kind));
         // A saturating load is of use only while a quorum serves it.
         let (servers, serving) = (schedule.servers.len(), if is_saturating { 12 } else { 1 });
         // The slower a failover, the more restarts fit into the time of one.
         let restarts = (8.0 * schedule.pace.clamp(1.0, 3.0)) as u32;
-        let has_slow_disk = schedule.kinds.contains(SLOW_DISK.name) && !is_saturating;
+        let has_slow_disk = schedule.kinds.contains(&SLOW_DISK) && !is_saturating;
         [
             (
                 Strategy::SlowRecoveries,
@@ -549,7 +546,7 @@ impl Profile {
         let mut rng = self.rng(&format!("{trial_name} stalls"));
         let applies = self.subject.is_simulated
             && self.subject.is_observable()
-            && self.kinds.contains(PAUSE.name);
+            && self.kinds.contains(&PAUSE);
         // A stall that a failure detector notices would make a second server faulty.
         let most = if self.subject.spares_majority() {
             0.05

@@ -63,7 +63,7 @@ impl Schedule {
         self.servers = Vec::from_iter((1..=founders).map(|number| format!("s{number}")));
         let destructive = weighted(true);
         let kinds = destructive.iter().map(|(kind, _)| *kind);
-        (self.kinds).extend(kinds.chain([&ADD, &REMOVE, &REPLACE]).map(|kind| kind.name));
+        self.kinds.extend(kinds.chain([&ADD, &REMOVE, &REPLACE]));
         let mut voters = Voters {
             intact: self.servers.clone(),
             lost: Vec::new(),
@@ -137,7 +137,7 @@ impl Schedule {
         voters.lost.extend(victims);
         let (kind, mut lasts) = (self.pick_kind(&weighted(true)), self.instant());
         self.add_after(previous, gap, lasts, specs::on(kind, &target));
-        if self.kinds.contains(PARTITION.name) && self.chance(0.7) {
+        if self.kinds.contains(&PARTITION) && self.chance(0.7) {
             lasts += self.between(0.5, 1.5) / self.pace;
             self.accompany_last(lasts, specs::on(&PARTITION, &target));
         }

@@ -54,11 +54,11 @@ pub(super) struct TrialLayout {
 
 impl Profile {
     /// The kinds of the search that a cluster of this size allows.
-    pub fn kinds_at(&self, servers: u16) -> BTreeSet<&'static str> {
-        let kinds = FaultKind::explored().into_iter().map(|(kind, _)| kind);
-        let kinds =
-            kinds.filter(|it| self.kinds.contains(it.name) && it.is_possible(servers, false));
-        kinds.map(|kind| kind.name).collect()
+    pub fn kinds_at(&self, servers: u16) -> BTreeSet<&'static FaultKind> {
+        let kinds = self.kinds.iter().copied();
+        kinds
+            .filter(|kind| kind.is_possible(servers, false))
+            .collect()
     }
 
     pub(super) fn schedule(

@@ -87,7 +87,7 @@ impl Schedule {
     }
 
     fn manners(&self, is_single: bool) -> Vec<(Manner, u32)> {
-        let has = |kind: &FaultKind| self.kinds.contains(kind.name);
+        let has = |kind: &FaultKind| self.kinds.contains(kind);
         let allowed = MANNERS.iter().filter(|((process, messages), _)| {
             let has_process = match process {
                 Process::Running => true,

@@ -186,7 +186,7 @@ fn aim(event: &Event, pair: &Waiting) -> Aim {
     let steady = stimuli.find(|stimulus| stimulus.faults.is_empty());
     Aim {
         event: event.clone(),
-        kind: pair.kind.name,
+        kind: pair.kind,
         stimulus: steady.cloned().unwrap_or_default(),
     }
 }

@@ -45,7 +45,7 @@ pub(in crate::explore) struct Schedule {
     pub has_leader: bool,
     /// Targets for the roles of a system that has several.
     pub role_targets: Vec<NodeSelector>,
-    pub kinds: BTreeSet<&'static str>,
+    pub kinds: BTreeSet<&'static FaultKind>,
     /// Whether the search uses `kill`, even if this schedule's own kinds lack it.
     may_restart: bool,
     /// Whether the search uses `pause`, and so may stall a thread.
@@ -58,7 +58,7 @@ impl Schedule {
         rng: ChaCha8Rng,
         pace: f64,
         servers: Vec<String>,
-        kinds: BTreeSet<&'static str>,
+        kinds: BTreeSet<&'static FaultKind>,
     ) -> Schedule {
         Schedule {
             rng,
@@ -69,8 +69,8 @@ impl Schedule {
             spared: Vec::new(),
             has_leader: false,
             role_targets: Vec::new(),
-            may_restart: kinds.contains(KILL.name),
-            may_stall: kinds.contains(PAUSE.name),
+            may_restart: kinds.contains(&KILL),
+            may_stall: kinds.contains(&PAUSE),
             kinds,
             restart: 0.0,
             items: Vec::new(),
@@ -93,7 +93,7 @@ impl Schedule {
     /// Picks among the kinds that the search may use; the first if it may use none.
     pub fn pick_kind(&mut self, choices: &[(&'static FaultKind, u32)]) -> &'static FaultKind {
         let mut allowed = choices.to_vec();
-        allowed.retain(|(kind, _)| self.kinds.contains(kind.name));
+        allowed.retain(|(kind, _)| self.kinds.contains(kind));
         match allowed.is_empty() {
             true => choices[0].0,
             false => self.pick(&allowed),
@@ -220,7 +220,7 @@ impl Schedule {
 
     /// Adds a fault at a fixed time, shortened so that it heals by the end.
     pub fn add(&mut self, at: f64, lasts: f64, action: FaultSpec) {
-        if at < self.end && self.kinds.contains(action.kind.name) {
+        if at < self.end && self.kinds.contains(action.kind) {
             let lasts = lasts.min(self.end - at);
             self.push(Start::At(at), lasts, action);
         }
@@ -234,14 +234,14 @@ impl Schedule {
         lasts: f64,
         action: FaultSpec,
     ) {
-        if self.kinds.contains(action.kind.name) {
+        if self.kinds.contains(action.kind) {
             self.push(Start::Every(at, interval, times), lasts, action);
         }
     }
 
     /// Adds a fault that waits for an event.
     pub fn add_triggered(&mut self, when: When, times: u32, lasts: f64, action: FaultSpec) {
-        if self.kinds.contains(action.kind.name) {
+        if self.kinds.contains(action.kind) {
             self.push(Start::When(when, times), lasts, action);
         }
     }
@@ -294,7 +294,7 @@ impl Schedule {
     /// Adds a fault that begins together with the last one.
     pub fn accompany_last(&mut self, lasts: f64, action: FaultSpec) {
         if let Some(last) = self.items.last()
-            && self.kinds.contains(action.kind.name)
+            && self.kinds.contains(action.kind)
         {
             self.push(last.start.clone(), lasts, action);
         }

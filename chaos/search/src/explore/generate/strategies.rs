@@ -147,7 +147,7 @@ impl Schedule {
 
     /// A drift for the whole run, because a lease is wrong only if another fault cuts its holder off meanwhile.
     pub(super) fn drift(&mut self) {
-        if self.kinds.contains(MONOTONIC_CLOCK.name) && self.chance(0.4) {
+        if self.kinds.contains(&MONOTONIC_CLOCK) && self.chance(0.4) {
             let leader = self.leader();
             let action = self.action(&MONOTONIC_CLOCK, &leader);
             self.add(0.0, self.end, action);

@@ -41,7 +41,7 @@ impl Profile {
             ]
         };
         let claimed = |kinds: [&'static FaultKind; 3]| {
-            let is_claimed = |kind: &&FaultKind| sweep.schedule.kinds.contains(kind.name);
+            let is_claimed = |kind: &&FaultKind| sweep.schedule.kinds.contains(*kind);
             kinds.into_iter().find(is_claimed).unwrap_or(kinds[0])
         };
         let crash = claimed([&KILL, &STOP, &POWER_OFF]);

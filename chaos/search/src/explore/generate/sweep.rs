@@ -248,12 +248,12 @@ impl Explorer {
         let claimed = &sweep.schedule.kinds;
         let kinds = FaultKind::explored().into_iter();
         let mut kinds = Vec::from_iter(kinds.map(|(kind, own)| (kind, own.at_events.failpoint)));
-        kinds.retain(|(kind, _)| claimed.contains(kind.name));
+        kinds.retain(|(kind, _)| claimed.contains(kind));
         let suits_functions = |(kind, _): &(&FaultKind, u32)| KINDS_AT_FUNCTIONS.contains(kind);
         if self.corpus.has_functions() && kinds.iter().any(suits_functions) {
             kinds.retain(suits_functions);
         }
-        if claimed.contains(PAUSE.name) && sweep.actions.iter().any(|action| !action.removes) {
+        if claimed.contains(&PAUSE) && sweep.actions.iter().any(|action| !action.removes) {
             kinds.push((&STEP, ACTION_WEIGHT));
         }
         Some(kinds.choose_weighted(rng, |(_, weight)| *weight).ok()?.0)
@@ -270,7 +270,7 @@ impl Explorer {
         let has_default_size = sweep.schedule.servers.len() == usize::from(self.profile.sizes[0]);
         let kinds = FaultKind::explored().into_iter().map(|(kind, _)| kind);
         let kinds = kinds.filter(|kind| {
-            sweep.schedule.kinds.contains(kind.name) && (has_default_size || !is_destructive(kind))
+            sweep.schedule.kinds.contains(kind) && (has_default_size || !is_destructive(kind))
         });
         let selection = Selection {
             kinds: at_failpoints.map_or_else(|| kinds.collect(), |kind| vec![kind]),

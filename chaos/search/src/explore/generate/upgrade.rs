@@ -23,7 +23,7 @@ impl Schedule {
         rolls_back: bool,
         is_plain: bool,
     ) -> Vec<FaultSpec> {
-        self.kinds.insert(RESTART.name);
+        self.kinds.insert(&RESTART);
         servers.shuffle(&mut self.rng);
         if rolls_back && !is_plain {
             servers.truncate(self.rng.random_range(1..=servers.len() + 1));

@@ -14,8 +14,8 @@ use crate::explore::summary::obligations::Need;
 use crate::explore::summary::reach::ActionCoverage;
 use crate::explore::trial::{Purpose, Trial};
 use paxosctl_engine::check::spec;
+use paxosctl_engine::fault::HealPolicy;
 use paxosctl_engine::fault::stall::STALL;
-use paxosctl_engine::fault::{FaultEffect, HealPolicy};
 use paxosctl_engine::plan::{Fault, Plan, Trigger};
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::result::{
@@ -281,8 +281,8 @@ impl Explorer {
         };
         let mut all_interrupted = 0;
         for fault in &plan.faults {
-            if let FaultEffect::Step(name) = fault.spec.effect()
-                && let Some(coverage) = self.report.reach.actions.get_mut(&name)
+            if let Some(name) = fault.spec.action_name()
+                && let Some(coverage) = self.report.reach.actions.get_mut(name)
             {
                 for row in injections(fault, result) {
                     coverage.injected += 1;

@@ -15,7 +15,7 @@ use crate::explore::summary::evidence::Decision;
 use crate::explore::trial::{Purpose, Trial};
 use paxosctl_engine::check::spec;
 use paxosctl_engine::fault::kill::KILL;
-use paxosctl_engine::fault::{FaultEffect, FaultKind};
+use paxosctl_engine::fault::{FaultKind, FaultSpec};
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::saved::result::{CheckId, CheckResult, Outcome, RunResult};
 
@@ -49,34 +49,25 @@ impl Explorer {
         }
         let took_effect = |id: &str| result.faults.iter().any(|row| row.fault == id && row.bit);
         let faults = plan.faults.iter().filter(|fault| took_effect(&fault.id));
-        let actions = faults
-            .clone()
-            .filter_map(|fault| match fault.spec.effect() {
-                FaultEffect::Step(name) => Some(name),
-                _ => None,
-            });
-        let actions: BTreeSet<String> = actions.collect();
-        let kinds: BTreeSet<&str> = faults.map(|fault| fault.spec.kind.name).collect();
+        let specs = faults.map(|fault| &fault.spec);
+        let actions = BTreeSet::from_iter(specs.clone().filter_map(FaultSpec::action_name));
+        let kinds = BTreeSet::from_iter(specs.map(|spec| spec.kind));
         let has_faults = !kinds.is_empty();
 
         let workload = self.workload_key(trial);
         let is_default = (trial.candidate.workload, trial.candidate.mode)
             == (self.profile.workloads[0], Mode::Plain);
         let explored = FaultKind::explored();
-        let is_essential = |name: &str| {
-            (explored.iter()).any(|(kind, profile)| kind.name == name && profile.is_essential)
-        };
         let has_deletions = matches!(trial.candidate.mode, Mode::Deletes | Mode::Removals);
         let required = explored.iter().filter(|(kind, profile)| {
-            self.profile.kinds.contains(kind.name)
+            self.profile.kinds.contains(kind)
                 && ((is_default && profile.needs_claim) || (has_deletions && **kind == KILL))
         });
         let required = Vec::from_iter(required.map(|(kind, _)| kind.name));
         let has_digest = (plan.system.description()).is_some_and(|it| it.operator.digest.is_some());
         // Only an outage of the only initial member confirms a join otherwise.
-        let deposes_founder = trial.candidate.members == Some(1)
-            && plan.cluster.servers > 2
-            && kinds.contains(KILL.name);
+        let deposes_founder =
+            trial.candidate.members == Some(1) && plan.cluster.servers > 2 && kinds.contains(&KILL);
         if trial.candidate.members.is_some() && !has_digest && !deposes_founder {
             self.report.add_note("some joins were not confirmed: a server outside the cluster can be ready and forward requests; that needs `digest` in the description".to_owned());
         }
@@ -113,11 +104,12 @@ impl Explorer {
             for kind in &kinds {
                 let is_tracked = evidence.decisions.iter().any(|known| {
                     (&known.workload, known.kind.as_deref(), &known.check)
-                        == (&workload, Some(*kind), &check.property)
+                        == (&workload, Some(kind.name), &check.property)
                 });
                 let is_alone = matches!(trial.purpose, Purpose::Alone(_));
-                if is_tracked || (is_default && is_essential(kind)) || (is_alone && is_open) {
-                    evidence.add_decision(decision(Some(*kind)));
+                let is_essential = kind.search.is_some_and(|profile| profile.is_essential);
+                if is_tracked || (is_default && is_essential) || (is_alone && is_open) {
+                    evidence.add_decision(decision(Some(kind.name)));
                 }
             }
         }
@@ -145,8 +137,7 @@ impl Explorer {
             return None;
         }
         let mut kinds = FaultKind::explored().into_iter().map(|(kind, _)| kind);
-        let kind =
-            kinds.find(|kind| self.profile.kinds.contains(kind.name) && !is_destructive(kind))?;
+        let kind = kinds.find(|kind| self.profile.kinds.contains(kind) && !is_destructive(kind))?;
         let is_new = self.attempts.simplified.insert(trial.label());
         is_new
             .then(|| self.alone_with(kind, Some((trial.candidate.workload, trial.candidate.mode))))

@@ -9,6 +9,7 @@ use crate::explore::generate::sweep::REQUEST_PATH;
 use crate::explore::summary::KindStatus;
 use crate::explore::summary::finding::{Finding, Origin};
 use crate::explore::trial::{Purpose, Trial};
+use paxosctl_engine::fault::FaultKind;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::saved::result::{
     AssertionStatus, CheckId, CheckResult, FailureSignature, RunResult, Violation, ViolationKind,
@@ -32,7 +33,7 @@ impl Explorer {
             _ if self.tries_other_size(trial) => (Origin::Unclaimed, None),
             Purpose::Baseline | Purpose::Variant => (Origin::NoFaults, None),
             Purpose::Failover(kind) | Purpose::Alone(kind) => {
-                match self.report.kind_mut(kind).status {
+                match self.report.kind_mut(kind.name).status {
                     KindStatus::Unclaimed => (Origin::Unclaimed, Some(kind)),
                     _ => (Origin::SingleKind, Some(kind)),
                 }
@@ -52,7 +53,7 @@ impl Explorer {
         }
         let mut recorded = Recorded::default();
         for mut finding in findings(trial, result, origin) {
-            finding.kinds.extend(kind.map(str::to_owned));
+            finding.kinds.extend(kind.map(FaultKind::to_string));
             let added = self.add_finding(trial, plan, finding, kind);
             if let (Some(index), true) = (added.new_finding, added.keeps_run) {
                 self.record_failing_plan(index, plan, Some(result));
@@ -67,12 +68,12 @@ impl Explorer {
     }
 
     /// Tries a kind alone again after a violation, or leaves it out. One failure may be a rare bug, which hides no other.
-    fn repeat_failed_kind(&mut self, trial: &Trial, kind: &'static str) -> Option<Trial> {
+    fn repeat_failed_kind(&mut self, trial: &Trial, kind: &'static FaultKind) -> Option<Trial> {
         let failures = self.attempts.failures_alone.entry(kind).or_default();
         *failures += 1;
         if *failures >= MAX_FAILURES_ALONE {
             self.profile.kinds.remove(kind);
-            self.report.kind_mut(kind).status = KindStatus::LeftOut;
+            self.report.kind_mut(kind.name).status = KindStatus::LeftOut;
             return None;
         }
         Some(trial.reseeded(Purpose::Alone(kind)))
@@ -102,7 +103,7 @@ impl Explorer {
         trial: &Trial,
         plan: &Plan,
         new: Finding,
-        kind: Option<&'static str>,
+        kind: Option<&FaultKind>,
     ) -> Recorded {
         let (origin, known) = (new.origin, self.known_finding(trial, plan, &new));
         let findings = &mut self.report.findings;
@@ -136,9 +137,9 @@ impl Explorer {
         }
         if let Some(kind) = kind
             && finding.origin == origin
-            && !finding.kinds.iter().any(|known| known == kind)
+            && !finding.kinds.iter().any(|known| known == kind.name)
         {
-            finding.kinds.push(kind.to_owned());
+            finding.kinds.push(kind.to_string());
         }
         Recorded {
             new_finding: known.is_none().then_some(index),

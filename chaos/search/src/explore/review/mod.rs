@@ -243,7 +243,7 @@ impl Explorer {
             false => times.iter().max().copied(),
         };
         match kind {
-            _ if kind == paxosctl_engine::fault::partition::PARTITION.name => {
+            _ if *kind == paxosctl_engine::fault::partition::PARTITION => {
                 self.profile.timing.after_partition = time
             }
             _ => self.profile.timing.after_crash = time,
@@ -288,13 +288,14 @@ impl Explorer {
             }
             // A kind that has been injected before is available.
             Purpose::Alone(kind)
-                if self.report.kind_mut(kind).injected > 0 && trial.attempt != Attempt::First =>
+                if self.report.kind_mut(kind.name).injected > 0
+                    && trial.attempt != Attempt::First =>
             {
                 format!("{} could not be started: {first_line}", trial.name)
             }
             Purpose::Alone(kind) => {
                 self.profile.kinds.remove(kind);
-                let coverage = self.report.kind_mut(kind);
+                let coverage = self.report.kind_mut(kind.name);
                 if coverage.status == KindStatus::Claimed {
                     coverage.status = KindStatus::Unavailable;
                 }

@@ -116,7 +116,7 @@ impl Explorer {
         let suspicion = Suspicion {
             run: Some(trial.first_name.clone()),
             kind: match trial.purpose {
-                Purpose::Alone(kind) | Purpose::Failover(kind) => Some(kind.to_owned()),
+                Purpose::Alone(kind) | Purpose::Failover(kind) => Some(kind.to_string()),
                 _ => None,
             },
             symptom,
@@ -155,7 +155,9 @@ impl Explorer {
                 }
                 None
             }
-            Purpose::Alone(kind) => return self.repeat_alone(trial, Some(kind), symptom, probe),
+            Purpose::Alone(kind) => {
+                return self.repeat_alone(trial, Some(kind.name), symptom, probe);
+            }
             // The search may have ended by now. The screening failed, so notifications may be infrequent.
             Purpose::Variant if trial.candidate.mode == Mode::Progress => {
                 self.profile.notification_wait = trial.length();

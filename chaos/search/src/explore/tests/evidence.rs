@@ -279,7 +279,10 @@ fn a_group_that_tolerates_nothing_is_spared() {
         2,
         "survives: {faults: [kill, partition, delay], spare: majority}",
     );
-    assert_eq!(Vec::from_iter(calibrated(pair, 1).profile.kinds), ["delay"]);
+    assert_eq!(
+        Vec::from_iter(calibrated(pair, 1).profile.kinds),
+        [kind_named("delay")]
+    );
 }
 
 #[test]

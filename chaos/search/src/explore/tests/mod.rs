@@ -27,6 +27,7 @@ use super::queue::Rank;
 use super::trial::Purpose;
 use super::{Explorer, Subject, Trial, Vocabulary, measure_failover};
 use crate::explore::summary::{Ending, Exploration, KindStatus, Origin};
+use paxosctl_engine::fault::FaultKind;
 use paxosctl_engine::plan::{self, Expect, Plan, emit};
 use paxosctl_engine::report::TerminalStyle;
 use paxosctl_engine::saved::history::output_index::literal_text;
@@ -115,6 +116,10 @@ fn search_plans(explorer: &Explorer, runs: u64) -> Vec<Plan> {
     trials.map(|trial| plan_of(explorer, &trial)).collect()
 }
 
+fn kind_named(name: &str) -> &'static FaultKind {
+    FaultKind::by_name(name).expect("a fault kind")
+}
+
 fn kinds_of(plan: &Plan) -> Vec<&'static str> {
     let faults = plan.faults.iter();
     faults.map(|fault| fault.spec.kind.name).collect()
@@ -193,7 +198,7 @@ fn record_search(explorer: &mut Explorer, runs: u64, make: impl Fn(&Plan) -> Run
 fn alone(explorer: &Explorer, kind: &'static str) -> Trial {
     let trials = explorer.single_trials().into_iter();
     let mut trials = trials.chain(explorer.unclaimed_trials());
-    let found = trials.find(|trial| trial.purpose == Purpose::Alone(kind));
+    let found = trials.find(|trial| trial.purpose == Purpose::Alone(kind_named(kind)));
     found.expect("the kind is tried")
 }
 
@@ -335,7 +340,10 @@ fn survives_is_validated_and_written_back() {
     let error = with("{spare: all}").expect_err("no such value").to_string();
     assert!(error.contains("`spare` cannot be `all`"), "{error}");
     let explorer = Explorer::new(Subject::plan(with("[pause]").expect("valid")), 1, None);
-    assert_eq!(Vec::from_iter(explorer.profile.kinds), ["pause"]);
+    assert_eq!(
+        Vec::from_iter(explorer.profile.kinds),
+        [kind_named("pause")]
+    );
 }
 
 #[test]
@@ -389,7 +397,7 @@ fn consecutive_quorums_share_one_server_and_triggers_aim_at_it() {
     );
 
     // With partitions as the only kind, the faults are exactly the absences.
-    explorer.profile.kinds = ["partition"].into();
+    explorer.profile.kinds = [kind_named("partition")].into();
     let mut schedule = explorer
         .profile
         .schedule(explorer.profile.rng("quorums"), 1.0, 3);

@@ -143,7 +143,7 @@ fn each_group_has_a_turn_before_the_other_functions_and_sites_come_last() {
     // A function that has fired stays in the queue, and its group gives way.
     let aim = Aim {
         event: function("a1"),
-        kind: PAUSE.name,
+        kind: &PAUSE,
         stimulus: Stimulus::default(),
     };
     explorer

@@ -158,7 +158,7 @@ fn a_screening_that_seemed_too_long_runs_once_it_fits() {
         Poll::Ready(None)
     ));
     let trial = next(&mut scheduler, &mut explorer, 1).expect("a trial");
-    assert_eq!(trial.purpose, Purpose::Alone("stop"));
+    assert_eq!(trial.purpose, Purpose::Alone(kind_named("stop")));
 }
 
 #[test]
@@ -450,7 +450,7 @@ fn a_waiting_run_holds_up_nothing_but_its_fault_kind() {
     assert!(
         search
             .iter()
-            .all(|it| it.candidate.kinds() == ["pause"].into())
+            .all(|it| it.candidate.kinds() == [kind_named("pause")].into())
     );
 }
 
@@ -489,7 +489,16 @@ fn costly_a_known_finding_takes_few_runs() {
         });
         started
             .iter()
-            .filter(|it| is_hit(&it.1.candidate.kinds()))
+            .filter(|it| {
+                is_hit(
+                    &it.1
+                        .candidate
+                        .kinds()
+                        .iter()
+                        .map(|kind| kind.name)
+                        .collect(),
+                )
+            })
             .count()
     });
     assert!(known * 3 < unknown, "{known} of {unknown}");

@@ -52,7 +52,7 @@ pub(super) fn pairs(trial: &Trial) -> BTreeSet<(String, &'static str)> {
     trial
         .candidate
         .aims()
-        .map(|(_, aim)| (aim.event.to_string(), aim.kind))
+        .map(|(_, aim)| (aim.event.to_string(), aim.kind.name))
         .collect()
 }
 
@@ -89,7 +89,10 @@ fn every_claimed_kind_meets_every_event_and_the_crashes_pauses_partitions_and_re
         "becomes ready again",
     ] {
         for kind in &explorer.profile.kinds {
-            assert!(all.contains(&(event.to_owned(), kind)), "{kind} at {event}");
+            assert!(
+                all.contains(&(event.to_owned(), kind.name)),
+                "{kind} at {event}"
+            );
         }
     }
     explorer.record_pairs();
@@ -273,7 +276,7 @@ fn a_sweep_that_restarts_nothing_at_its_events_ends_with_a_named_event() {
     let mut checked = 0;
     for (trial, _) in sweep(&mut explorer, 20, false, as_planned) {
         let aims = Vec::from_iter(trial.candidate.aims().map(|(_, aim)| aim));
-        if aims[0].kind != "kill" && !aims[0].stimulus.faults.is_empty() {
+        if aims[0].kind.name != "kill" && !aims[0].stimulus.faults.is_empty() {
             let last_episode = aims.iter().rev().take_while(|aim| {
                 let stimulus = aim.stimulus.faults.first();
                 stimulus.is_some_and(|fault| fault.kind == "partition")
@@ -535,5 +538,5 @@ fn the_pairs_of_a_sweep_that_cannot_start_move_to_the_back() {
     let trial = trial.expect("a sweep");
     explorer.record_failure(&trial, "invalid");
     let (_, aim) = trial.candidate.aims().next().expect("an aim");
-    assert!(explorer.ledger().events[&aim.event].pairs[aim.kind].is_deferred);
+    assert!(explorer.ledger().events[&aim.event].pairs[aim.kind.name].is_deferred);
 }

@@ -50,7 +50,7 @@ fn a_kind_stays_in_the_search_unless_it_fails_three_times_in_a_row() {
         assert_eq!(record_alone(&mut explorer, "kill", outcomes), 3);
     }
     assert_eq!(explorer.report.kinds["kill"].status, KindStatus::Claimed);
-    assert!(explorer.profile.kinds.contains("kill"));
+    assert!(explorer.profile.kinds.contains(kind_named("kill")));
     assert_eq!(explorer.report.verdict(), Verdict::Violated);
 }
 
@@ -93,7 +93,7 @@ fn a_violation_without_faults_is_not_blamed_on_a_kind() {
         });
     }
     assert_eq!(explorer.report.findings.len(), 1);
-    assert!(explorer.profile.kinds.contains("kill"));
+    assert!(explorer.profile.kinds.contains(kind_named("kill")));
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn a_pass_needs_traffic_and_effective_faults_overall() {
 #[test]
 fn a_pass_needs_each_essential_kind() {
     let mut explorer = calibrated(described(3, ""), 1);
-    explorer.profile.kinds.remove("power_off");
+    explorer.profile.kinds.remove(kind_named("power_off"));
     record_search(&mut explorer, 8, |plan| result(plan, Outcome::Holds));
     let reasons = explorer.report.reasons().concat();
     assert!(reasons.starts_with("`power_off` is claimed, but was never injected"));
