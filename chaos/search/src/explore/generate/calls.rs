@@ -18,7 +18,7 @@ use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::reset::RESET;
 use paxosctl_engine::fault::{FaultSpec, NodeSelector, Pick};
 use paxosctl_engine::system::Group;
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::ModelExt;
 
 type Strategy = fn(&mut Schedule, &Parties, f64);
 
@@ -97,7 +97,9 @@ impl Profile {
 
     /// Whether the load consists of a description's own commands.
     pub(in crate::explore) fn has_load_commands(&self) -> bool {
-        self.workloads.contains(&Model::Commands)
+        self.workloads
+            .iter()
+            .any(|model| model.spec().runs_commands)
     }
 
     /// The run for this turn of the strategies. `None` if the search may use none of its fault kinds.

@@ -28,7 +28,7 @@ use paxosctl_engine::fault::slow_disk::SLOW_DISK;
 use paxosctl_engine::fault::stop::STOP;
 use paxosctl_engine::fault::{FaultKind, HealPolicy};
 use paxosctl_engine::system::Release;
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::{Model, ModelExt, Readback};
 
 /// Bounds on the seconds of a run's faults, under an ordinary and under a saturating load.
 pub(super) const LENGTH: (f64, f64) = (3.0, 90.0);
@@ -249,9 +249,9 @@ impl Generator<'_> {
             .workloads
             .iter()
             .filter(|it| profile.workloads.contains(it))
-            .map(|&model| match (volume, model) {
+            .map(|&model| match (volume, model.spec().readback) {
                 // Among so many writes, only these workloads reveal a single lost one.
-                (Volume::Saturating, Model::Set | Model::Log) => (model, weight(model) * 3),
+                (Volume::Saturating, Readback::Collection) => (model, weight(model) * 3),
                 (Volume::Saturating, _) => {
                     (model, weight_if(profile.can_saturate(model), weight(model)))
                 }

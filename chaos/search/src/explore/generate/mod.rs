@@ -32,7 +32,7 @@ use super::modes::Mode;
 use super::profile::Profile;
 use super::trial::{Purpose, Trial};
 use paxosctl_engine::fault::FaultKind;
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::{Model, ModelExt, OpKind};
 use schedule::Schedule;
 use traffic::{Traffic, Volume};
 
@@ -146,7 +146,7 @@ impl Profile {
     /// The operations of a run's main load.
     fn operations(&self, workload: Model, mode: Mode) -> Operations {
         let mix: &[_] = match mode {
-            Mode::Plain if workload == Model::Register && !self.uses_cas => {
+            Mode::Plain if workload.spec().has(OpKind::Cas) && !self.uses_cas => {
                 &[("read", 1), ("write", 1)]
             }
             Mode::Deletes => &[("read", 2), ("write", 2), ("delete", 1)],

@@ -7,7 +7,7 @@ use paxosctl_engine::fault::power_off::POWER_OFF;
 use paxosctl_engine::fault::torn_write::TORN_WRITE;
 use paxosctl_engine::fault::{DiskDamage, FaultEffect, FaultSpec, UnsyncedPolicy};
 use paxosctl_engine::plan::{Fault, Load, Plan, TrafficAction};
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::{ModelExt, Readback};
 
 /// The smallest cluster that tolerates a failure.
 pub(super) const FEW_SERVERS: u16 = 3;
@@ -121,7 +121,7 @@ pub(super) fn candidates(plan: &Plan, is_small: bool) -> Vec<Candidate> {
         }),
     ));
     // After a crash, only a register that is not overwritten shows that nothing was lost. Without one, a corrected system cannot pass.
-    if plan.workload != Model::Register
+    if plan.workload.spec().readback != Readback::Key
         || !plan
             .faults
             .iter()
