@@ -10,7 +10,7 @@ use super::sample::{Occurrence, Sample, SavedRun};
 use paxosctl_engine::name::server_of;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::emit::quoted;
-use paxosctl_engine::saved::result::{ContrastEvent, Explanation};
+use paxosctl_engine::saved::result::{CheckId, ContrastEvent, Explanation};
 use paxosctl_engine::system::EventSource;
 
 /// The runs of each outcome that are compared.
@@ -240,10 +240,10 @@ impl<'a> Groups<'a> {
 
 /// One occurrence of each event: if possible before the symptom, on a server that shows it, and close to it.
 fn examples(run: &SavedRun, symptom_us: u64) -> impl Iterator<Item = Occurrence> {
+    let mut violated = run.result.violated().map(CheckId::named);
+    let has_diverged = violated.any(|check| check == CheckId::Converged);
     let suspects = match run.result.first_wrong_response() {
-        Some((.., row)) if !run.result.violated().any(|it| it == "converged") => {
-            Vec::from_iter(&row.server)
-        }
+        Some((.., row)) if !has_diverged => Vec::from_iter(&row.server),
         _ => Vec::from_iter(
             run.result
                 .violations()

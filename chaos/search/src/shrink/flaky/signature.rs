@@ -13,9 +13,7 @@
 //! | `wipe`, `roll_back`, `flip_byte`, membership changes, operator actions | never repeated, because that could exceed what the system tolerates |
 
 use super::trace::Trace;
-use paxosctl_engine::saved::result::{FailureSignature, Outcome, RunResult};
-
-const NODES_ALIVE: &str = "nodes-alive";
+use paxosctl_engine::saved::result::{CheckId, FailureSignature, Outcome, RunResult};
 
 /// The failure that a minimization preserves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,24 +44,30 @@ impl Signature {
     /// Another violation of the run that its failpoints repeat more often. A write that one replica lost violates linearizability only
     /// if that replica is read before the next write, but always shows in the digests.
     pub fn likelier_symptom(&self, result: &RunResult) -> Option<Signature> {
-        Signature::new(result, Some("converged"))
-            .filter(|_| self.check() == "linearizable" && !result.stacks().is_empty())
+        if !self.is_linearizability() || result.stacks().is_empty() {
+            return None;
+        }
+        Signature::new(result, Some(CheckId::Converged.name()))
     }
 
     pub fn check(&self) -> &str {
         self.failure.check()
     }
 
+    fn is_linearizability(&self) -> bool {
+        CheckId::named(self.check()) == CheckId::Linearizable
+    }
+
     /// The failure by which a run shows this violation.
     pub fn failure_in(&self, result: &RunResult) -> Option<FailureSignature> {
-        let is_delegated = self.check() == "linearizable"
+        let is_delegated = self.is_linearizability()
             && result
                 .check(self.check())
                 .is_some_and(|it| it.outcome == Outcome::NotJudged);
         match is_delegated {
-            true => ["stale", "lost"]
+            true => [CheckId::Stale, CheckId::Lost]
                 .into_iter()
-                .find_map(|check| FailureSignature::of_run(result, Some(check))),
+                .find_map(|check| FailureSignature::of_run(result, Some(check.name()))),
             false => self.failure.occurs_in(result).then(|| self.failure.clone()),
         }
     }
@@ -82,7 +86,9 @@ impl Signature {
 }
 
 fn has_crash(result: &RunResult) -> bool {
-    result.violated().any(|name| name == NODES_ALIVE)
+    result
+        .violated()
+        .any(|name| CheckId::named(name) == CheckId::NodesAlive)
 }
 
 #[cfg(test)]
@@ -106,7 +112,7 @@ mod tests {
 
     #[test]
     fn another_violation_is_not_a_reproduction() {
-        let crash = |text| (NODES_ALIVE, text);
+        let crash = |text| ("nodes-alive", text);
         let gap = crash("s1 exited unexpectedly: exit 2\n  applied 7\n  panic: gap at index 7");
         let same = crash("s3 exited unexpectedly: exit 2\n  voted\n  panic: gap at index 91");
         let other = crash("s1 exited unexpectedly: exit 2\n  panic: bad checksum");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use paxosctl_engine::check::spec::{CheckSpec, Subject, Tag};
-use paxosctl_engine::saved::result::{Outcome, RunResult, Violation};
+use paxosctl_engine::saved::result::{CheckId, Outcome, RunResult, Violation};
 
 /// The course of a failing run.
 #[derive(Debug, Clone, Default)]
@@ -78,7 +78,7 @@ impl Trace {
             leaders: Vec::new(),
             check: check.to_owned(),
             is_expectation,
-            has_idle_fault: (result.check("faults-bit"))
+            has_idle_fault: (result.check(CheckId::FaultsBit))
                 .is_some_and(|check| check.outcome == Outcome::Inconclusive),
         }
     }
