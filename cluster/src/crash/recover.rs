@@ -7,7 +7,7 @@ use std::time::Duration;
 use paxosctl_engine::plan::{Cluster, DiskKind, Plan};
 use paxosctl_engine::saved::history::Line;
 use paxosctl_engine::system::{Claim, Description};
-use paxosctl_engine::workload::{Call, Model, OpKind, Operation, Outcome, Return};
+use paxosctl_engine::workload::{Call, ModelExt, OpKind, Operation, Outcome, Readback, Return};
 use paxosctl_hosts::{DiskSnapshot, Recording};
 
 use super::FailureKind;
@@ -162,13 +162,13 @@ impl<'a> RecoveryTester<'a> {
         sequel: Sequel,
         before: Duration,
     ) -> Result<Option<RecoveryFailure>, Failure> {
-        let marks = hosts.system.begin_self_reports();
+        let marks = hosts.begin_self_reports();
         let attempt = match sequel {
             Sequel::Read => self.restart_unchanged(hosts, before),
             Sequel::Write => self.restart_after_write(hosts, before),
         };
         let attempt = attempt.and_then(|()| {
-            let report = hosts.system.self_report(&self.plan, &marks);
+            let report = hosts.self_report(&self.plan, &marks);
             report.map_or(Ok(()), |(check, message)| {
                 Err(wrong_data_error(
                     hosts,
@@ -258,8 +258,8 @@ impl<'a> RecoveryTester<'a> {
         write(trial)?;
         trial.kill_servers();
         self.start(trial, FailureKind::NoStartAfterWrite)?;
-        if self.plan.workload == Model::UniqueIds {
-            // Only another id can show that the last was forgotten.
+        if self.plan.workload.spec().readback == Readback::None {
+            // Without reads, only another id can show that the last was forgotten.
             write(trial)?;
         }
         if self.context.description.may_lose_in_kill() {
@@ -340,7 +340,7 @@ impl<'a> RecoveryTester<'a> {
 
     /// Reading a queue empties it.
     fn reads_mutate(&self) -> bool {
-        self.plan.workload == Model::Queue
+        self.plan.workload.spec().readback == Readback::Drain
     }
 
     fn start(&self, trial: &mut SmokeCluster, kind: FailureKind) -> Result<(), AttemptError> {

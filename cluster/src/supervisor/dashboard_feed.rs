@@ -9,7 +9,7 @@ use paxosctl_engine::workload::Outcome;
 use paxosctl_hosts::Network;
 use serde::{Deserialize, Serialize};
 
-use crate::backend::external::{ExternalBackend, StartError};
+use crate::backend::external::{ExternalBackend, PositionPoller, StartError};
 use crate::clock::monotonic;
 use crate::process::wait::ProcessMonitor;
 
@@ -48,13 +48,11 @@ impl DashboardData {
     }
 }
 
-type Positions = Box<dyn FnMut(&mut ExternalBackend) -> BTreeMap<String, u64> + Send>;
-
 /// State of the feed, which is active only while a dashboard polls.
 pub struct DashboardFeed {
     /// Time of the last poll by a dashboard.
     polled_at: Duration,
-    positions: Positions,
+    positions: PositionPoller,
     /// Number of client restarts, which selects its server. `None` while it is not running.
     turn: Option<u16>,
     /// Time of the client's start or last success, and the number of failures since.
@@ -69,7 +67,7 @@ impl DashboardFeed {
     pub fn new() -> DashboardFeed {
         DashboardFeed {
             polled_at: Duration::ZERO,
-            positions: Box::new(ExternalBackend::positions()),
+            positions: PositionPoller::default(),
             turn: None,
             last_ok_at: Duration::ZERO,
             failures: 0,
@@ -102,7 +100,7 @@ impl DashboardFeed {
         Ok(DashboardData {
             ready_us: micros(system.time_origin()),
             packets: DashboardData::packet_counts(system.network()),
-            positions: (self.positions)(system),
+            positions: self.positions.poll(system.nodes_mut()),
             has_client: self.turn.is_some(),
             lines: self.lines.iter().skip(known).cloned().collect(),
             next: self.dropped + self.lines.len() as u64,

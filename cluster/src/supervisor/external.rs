@@ -42,7 +42,7 @@ impl SupervisedExternal {
 
     pub(super) fn view(&mut self) -> ClusterView {
         let mut view = view(&self.backend.status());
-        for node in self.backend.node_summaries() {
+        for node in self.backend.nodes().node_summaries() {
             let Some(state) = node.sidecar_state else {
                 continue;
             };
@@ -71,7 +71,7 @@ impl SupervisedExternal {
         let published = publishers.flat_map(|publisher| publisher.mappings.clone());
         let external = ExternalStatus {
             status,
-            nodes: self.backend.node_summaries(),
+            nodes: self.backend.nodes().node_summaries(),
             role_leaders: self.backend.role_leaders(),
             hits: self.hits.clone(),
             published: published.collect(),
@@ -86,7 +86,7 @@ impl SupervisedExternal {
 
     /// A restarted server may have a new host.
     pub(super) fn save_state(&mut self, clusters: &Clusters) -> Result<(), Failure> {
-        let hosts = self.backend.init_processes();
+        let hosts = self.backend.nodes().init_processes();
         if !self.is_saved || hosts != self.state.hosts {
             (self.state.hosts, self.is_saved) = (hosts, false);
             clusters.write_supervised(&self.state)?;
@@ -113,8 +113,8 @@ impl SupervisedExternal {
     }
 
     pub(super) fn enter_info(&self, node: &str) -> Result<EnterInfo, String> {
-        self.backend.enter_info(node)?.ok_or_else(|| {
-            let nodes = self.backend.node_summaries().into_iter();
+        self.backend.nodes().enter_info(node)?.ok_or_else(|| {
+            let nodes = self.backend.nodes().node_summaries().into_iter();
             let names: Vec<String> = nodes.map(|summary| summary.name).collect();
             format!("unknown node `{node}`; the nodes are {}", names.join(", "))
         })

@@ -84,7 +84,7 @@ impl Publisher {
         cluster: &ExternalBackend,
         requests: &[PublishRequest],
     ) -> Result<Option<Publisher>, Failure> {
-        let targets = cluster.publish_targets(requests);
+        let targets = cluster.nodes().publish_targets(requests);
         if targets.is_empty() {
             if !requests.is_empty() {
                 note(
@@ -140,7 +140,7 @@ impl Publisher {
     /// Follows nodes that open or close a port by themselves.
     pub(super) fn poll(&mut self, cluster: &ExternalBackend) {
         let began = monotonic();
-        let has_changed = || cluster.socket_counts(&self.nodes) != self.socket_counts;
+        let has_changed = || cluster.nodes().socket_counts(&self.nodes) != self.socket_counts;
         if began >= self.next_poll + QUIET_POLL_INTERVAL || began >= self.next_poll && has_changed()
         {
             self.sync(cluster);
@@ -150,8 +150,8 @@ impl Publisher {
 
     /// Makes each port refuse connections if its node does not listen or a rule refuses them, and accept them otherwise.
     pub(super) fn sync(&mut self, cluster: &ExternalBackend) {
-        self.socket_counts = cluster.socket_counts(&self.nodes);
-        let listeners = cluster.listeners(&self.nodes);
+        self.socket_counts = cluster.nodes().socket_counts(&self.nodes);
+        let listeners = cluster.nodes().listeners(&self.nodes);
         let _context = self.runtime.enter();
         for Route {
             target,

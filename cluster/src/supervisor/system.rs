@@ -92,7 +92,7 @@ impl SupervisedSystem {
     pub(super) fn starting(&self, nodes: &[String]) -> Vec<(String, String)> {
         match self {
             SupervisedSystem::Chat(_) => Vec::new(),
-            SupervisedSystem::External(external) => external.backend.starting(nodes),
+            SupervisedSystem::External(external) => external.backend.nodes().starting(nodes),
         }
     }
 
@@ -104,7 +104,7 @@ impl SupervisedSystem {
     ) -> Vec<String> {
         match self {
             SupervisedSystem::Chat(_) => Vec::new(),
-            SupervisedSystem::External(external) => check.poll(&mut external.backend, view),
+            SupervisedSystem::External(external) => external.backend.unready(check, view),
         }
     }
 }

@@ -1,20 +1,14 @@
-//! Fault injection for an external system: executes each action and returns the observed changes.
+//! Routes each fault to the component that owns its target, and returns the observed changes.
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::under_test::{Action, BackendError, NodeChange, Observation, Readiness};
+use paxosctl_engine::under_test::{Action, BackendError, NodeChange, STOP_TIMEOUT};
 
 use super::ExternalBackend;
-use super::start::StartError;
+use super::faults::take_offline;
+use super::lifecycle::Job;
+use super::node_map::split_name;
 use crate::clock::monotonic;
 use crate::process::wait::run_jobs;
-
-/// Splits a name such as `s1/redis` into node and process.
-pub(super) fn split_name(node: &str) -> (&str, Option<&str>) {
-    match node.split_once('/') {
-        Some((node, process)) => (node, Some(process)),
-        None => (node, None),
-    }
-}
 
 impl ExternalBackend {
     /// Executes an action, and waits for its end.
@@ -28,9 +22,18 @@ impl ExternalBackend {
                     .map(|node| self.pause(node, is_pause))
                     .collect());
             }
-            Action::Links { rules } => return self.set_links(rules),
+            Action::Links { rules } => {
+                return self.faults.set_links(rules, &self.nodes, &mut self.journal);
+            }
             Action::Machine { rules } => {
-                return Ok(self.set_host_faults(rules));
+                let changes = self.faults.set_host_faults(
+                    rules,
+                    &mut self.nodes,
+                    &mut self.monitors,
+                    &mut self.journal,
+                );
+                self.commands.note_disk_faults(&self.faults);
+                return Ok(changes);
             }
             // Plans with such faults are rejected at parse time.
             Action::Add { .. } | Action::Remove { .. } | Action::Replace { .. } => {
@@ -42,7 +45,8 @@ impl ExternalBackend {
                 let mut nodes = nodes.clone();
                 nodes.retain(|name| {
                     let (node, process) = split_name(name);
-                    self.server(node)
+                    self.nodes
+                        .node_mut(node)
                         .is_some_and(|server| server.is_up(process))
                 });
                 changes = self.execute(&Action::Stop { nodes })?;
@@ -53,82 +57,117 @@ impl ExternalBackend {
         Ok(changes)
     }
 
-    /// Replaces a node's program from its next start on. Returns a no-op if that is impossible.
-    pub(super) fn upgrade(&mut self, name: &str, program: &str) -> Option<NodeChange> {
-        let (node, process) = split_name(name);
-        let sidecars = self.sidecars.iter_mut().map(|sidecar| &mut sidecar.server);
-        let mut servers = self.servers.iter_mut().chain(sidecars);
-        let server = servers.find(|server| server.name == node)?;
-        let unmarked = server.upgrade(process, program, &self.map).err()?;
-        Some(NodeChange::noop(name, &unmarked.to_string()))
+    /// Tells the components that a fault is injected or healed.
+    pub(super) fn note_fault(&mut self) {
+        self.clients.note_fault();
+        self.count_early_answers();
+        self.closing.note_fault();
+        self.commands.note_fault(monotonic());
+        self.nodes.note_fault();
+    }
+
+    /// Begins an action on one node. `None` if the action takes no time.
+    pub(super) fn begin_job(&mut self, action: &Action) -> Option<Job> {
+        let node = action.nodes()?.first()?;
+        let begun = match action {
+            Action::Kill { .. } => self.begin_exit(node, false),
+            Action::Stop { .. } => self.begin_exit(node, true),
+            Action::Start { .. } => Ok(self.begin_start(node)),
+            Action::Upgrade { program, .. } => {
+                let refusal = self.nodes.upgrade(node, program);
+                Ok(self.begin_start(node).after(refusal))
+            }
+            Action::Step { step, .. } => self
+                .operator
+                .begin_step(node, step, &mut self.nodes)
+                .map(|command| Job::step(node, command, step)),
+            Action::Damage { .. } => {
+                take_offline(node, &mut self.nodes, &mut self.monitors, &mut self.journal)
+                    .map(|disk| Job::damage(node, disk, action.clone()))
+            }
+            _ => return None,
+        };
+        Some(begun.unwrap_or_else(|change| Job::done(node, change)))
+    }
+
+    /// Signals a node. Returns the change instead if there is nothing to wait for.
+    fn begin_exit(&mut self, node: &str, is_graceful: bool) -> Result<Job, NodeChange> {
+        let exited = self.lifecycle.allowed_exits_mut().cancel(node);
+        self.send_signal(node, is_graceful)
+            .map_err(|change| exited.unwrap_or(change))?;
+        if !is_graceful {
+            return Ok(Job::exit(node, monotonic()));
+        }
+        let kill_at = monotonic() + STOP_TIMEOUT;
+        if let Some(server) = self.nodes.node_mut(node) {
+            server.sandbox.stop_by(kill_at);
+        }
+        Ok(Job::exit(node, kill_at))
+    }
+
+    fn begin_start(&mut self, name: &str) -> Job {
+        self.lifecycle.allowed_exits_mut().cancel(name);
+        // A client and the commands start their processes by themselves.
+        let (node, _) = split_name(name);
+        match self
+            .clients
+            .restart(node)
+            .or_else(|| self.commands.restart(node))
+        {
+            Some(true) => Job::done(
+                name,
+                NodeChange::Started {
+                    node: name.to_owned(),
+                    pid: 0,
+                },
+            ),
+            Some(false) => Job::done(name, NodeChange::noop(name, "it is up")),
+            None => Job::start(name),
+        }
     }
 
     /// Kills a node, or asks it to stop. The error is its change, if that is known at once.
-    pub(super) fn send_signal(&mut self, name: &str, is_graceful: bool) -> Result<(), NodeChange> {
+    fn send_signal(&mut self, name: &str, is_graceful: bool) -> Result<(), NodeChange> {
         let (node, process) = split_name(name);
-        let since = self.ready.unwrap_or_else(monotonic);
-        let mut clients = self.clients.iter_mut();
-        if let Some(worker) = clients.find(|worker| worker.client.name == node) {
-            if worker.client.is_down {
-                return Err(NodeChange::noop(name, "it is down"));
-            }
-            let mut returned = Vec::new();
-            worker.client.kill(&mut returned);
-            worker.record_completions(returned, since, &mut self.inbox);
-            return Err(NodeChange::Exited {
-                node: name.to_owned(),
-                status: "signal 9".into(),
-            });
+        if let Some(change) = self.clients.kill(name, &mut self.journal) {
+            return Err(change);
         }
         if let Some(change) = self.commands.kill(node) {
             return Err(change);
         }
-        if let Some(sidecar) = self.sidecar(node) {
+        if let Some(sidecar) = self.nodes.sidecar_mut(node) {
             sidecar.hold_down();
         }
-        let Some(server) = self.server(node) else {
+        let Some(server) = self.nodes.node_mut(node) else {
             return Err(NodeChange::never_started(name));
         };
         if !server.is_up(process) {
             return Err(NodeChange::noop(name, "it is down"));
         }
-        self.excuse_recent_panics(node);
-        if let Ok(index) = self.server_index(node) {
-            self.inspect_before_exit(index);
+
+        if let Ok(index) = self.nodes.server_index(node) {
+            self.faults.excuse_recent_panics(index, &mut self.nodes);
+            self.monitors
+                .before_exit(index, &mut self.nodes, &self.journal);
         }
         // A process cannot exit while a trigger holds one of its file operations. But a hold that the shutdown itself causes must last.
-        let earlier_holds = self.watches.take_holds(node);
-        let server = self.server(node).expect("it was found above");
+        let earlier_holds = self.triggers.take_holds(node);
+        let server = self.nodes.node_mut(node).expect("it was found above");
         if is_graceful {
             server.stop(process);
             drop(earlier_holds);
-            self.failpoints.release_server(node);
+            self.triggers.release_threads(node);
         } else {
             server.signal(process, Signal::SIGKILL);
-            drop((earlier_holds, self.watches.take_holds(node)));
+            drop((earlier_holds, self.triggers.take_holds(node)));
         }
         Ok(())
-    }
-
-    pub(super) fn launch_sidecar(&mut self, name: &str) -> Result<Option<u32>, StartError> {
-        let mut sidecars = self.sidecars.iter_mut();
-        let Some(sidecar) = sidecars.find(|it| it.server.name == name && !it.server.is_up(None))
-        else {
-            return Ok(None);
-        };
-        let pid = sidecar.restart(&self.map, &self.network)?;
-        self.inbox.push(Observation::Readiness(Readiness {
-            at_us: self.now_us(),
-            server: name.to_owned(),
-            is_ready: false,
-        }));
-        Ok(Some(pid))
     }
 
     fn pause(&mut self, name: &str, paused: bool) -> NodeChange {
         let node = name.to_owned();
         if let (server, process @ Some(_)) = split_name(name) {
-            let Some(server) = self.server(server) else {
+            let Some(server) = self.nodes.node_mut(server) else {
                 return NodeChange::never_started(name);
             };
             if paused && (!server.is_up(process) || server.sandbox.is_stopping()) {
@@ -141,14 +180,18 @@ impl ExternalBackend {
                 (false, false) => NodeChange::noop(name, "it is not paused"),
             };
         }
-        if let Some(change) = self.hold_pending_restarts(name, paused) {
+        if let Some(change) = self
+            .lifecycle
+            .allowed_exits_mut()
+            .hold(name, paused, &mut self.nodes)
+        {
             return change;
         }
         let (is_up, sandbox) = if let Some((is_up, host)) = self.commands.pausable(name) {
             (is_up, &mut host.sandbox)
-        } else if let Some(server) = self.server(name) {
+        } else if let Some(server) = self.nodes.node_mut(name) {
             (server.is_up(None), &mut server.sandbox)
-        } else if let Some(worker) = self.worker(name) {
+        } else if let Some(worker) = self.clients.get_mut(name) {
             (!worker.client.is_down, &mut worker.client.sandbox)
         } else {
             return NodeChange::never_started(name);

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use paxosctl_engine::under_test::Observation;
+use paxosctl_engine::workload::Outcome;
 use paxosctl_engine::workload::watch::{FinalPolls, LastAcks};
-use paxosctl_engine::workload::{Model, Outcome};
 
 use super::ExternalBackend;
 use crate::backend::common::load::{CompletedOp, OpSource};
@@ -14,30 +13,22 @@ use crate::clock::monotonic;
 const RESPAWN_TIMEOUT: Duration = Duration::from_secs(7);
 
 impl ExternalBackend {
-    /// Stops a load early. In the `watch` workload its processes stay, because they hold the watches. The load has
-    /// run out by then, unless the run is ending, and its last operations time out.
-    pub(super) fn end_load(&mut self, name: String) {
-        if self.workload != Model::Watch || self.interrupt.is_set() {
-            self.clients.retain(|worker| worker.client.name != name);
-        }
-        self.inbox.push(Observation::LoadDone { name });
-    }
-
     /// Invokes the polls that are due, and returns whether some stream still needs one.
     pub(super) fn advance_final_polls(&mut self, acks: &LastAcks, is_late: bool) -> bool {
-        let (now, since) = (monotonic(), self.ready.unwrap_or_default());
+        let (now, since) = (monotonic(), self.journal.began_at().unwrap_or_default());
         let gives_up = is_late
             && now
                 >= *self.polls_late_since.get_or_insert(now)
                     + RESPAWN_TIMEOUT
-                    + self.client_startup;
+                    + self.clients.longest_startup();
         let gone = self
-            .servers
+            .nodes
+            .servers()
             .iter()
-            .filter(|it| !it.is_up(None) || self.map.absent.contains(&it.name));
+            .filter(|it| !it.is_up(None) || self.nodes.is_absent(&it.name));
         let gone: Vec<&String> = gone.map(|it| &it.name).collect();
         let mut is_open = false;
-        for worker in &mut self.clients {
+        for worker in self.clients.iter_mut() {
             if let OpSource::Load(load) = &mut worker.source
                 && let Some(watches) = load.take_watches()
             {
@@ -52,13 +43,13 @@ impl ExternalBackend {
                 let is_gone = |session| {
                     worker
                         .client
-                        .session_server(session, &self.map)
+                        .session_server(session, self.nodes.map())
                         .is_some_and(|it| gone.contains(&&it))
                 };
                 self.has_member_stream |= !polls.due(now).into_iter().all(is_gone);
             }
         }
-        for worker in &mut self.clients {
+        for worker in self.clients.iter_mut() {
             let OpSource::FinalPolls(polls) = &mut worker.source else {
                 continue;
             };
@@ -66,7 +57,7 @@ impl ExternalBackend {
             let mut begun = Vec::new();
             for session in polls.due(now) {
                 let (server, is_ready) = (
-                    worker.client.session_server(session, &self.map),
+                    worker.client.session_server(session, self.nodes.map()),
                     worker.client.accepts(session),
                 );
                 let is_gone = server.as_ref().is_some_and(|it| gone.contains(&it));
@@ -76,19 +67,16 @@ impl ExternalBackend {
                 } else if is_ready || gives_up {
                     let is_on_member = is_ready
                         && !is_gone
-                        && (gone.is_empty() || server.is_some_and(|it| self.map.is_server(&it)));
+                        && (gone.is_empty()
+                            || server.is_some_and(|it| self.nodes.map().is_server(&it)));
                     begun.push((session, polls.begin(session, is_on_member), is_ready));
                 }
             }
             is_open |= !polls.is_done();
             for (session, operation, is_ready) in begun {
-                let id = self.numbers.next_id();
-                self.inbox.push(worker.call(
-                    (id, session),
-                    &operation,
-                    now - since,
-                    &mut self.numbers,
-                ));
+                let id = self.journal.ids().next_id();
+                let call = worker.call((id, session), &operation, now - since, self.journal.ids());
+                self.journal.push(call);
                 if is_ready {
                     worker.client.submit(id, session, operation);
                     continue;
@@ -105,7 +93,7 @@ impl ExternalBackend {
                     server: None,
                     began_with: None,
                 };
-                worker.record_completions(vec![unsent], since, &mut self.inbox);
+                worker.record_completions(vec![unsent], since, self.journal.inbox_mut());
             }
             worker.client.flush();
         }

@@ -5,16 +5,14 @@ use std::collections::{HashSet, VecDeque};
 use std::time::Duration;
 
 use paxosctl_engine::under_test::Observation;
-use paxosctl_engine::workload::{Model, OpKind, Operation};
+use paxosctl_engine::workload::{Model, ModelExt, OpKind, Operation, Readback, SessionState};
 use paxosctl_faults::ServerId;
 
 use super::ExternalBackend;
-use super::client::ClientKind;
+use super::client::{CLIENT_TIMEOUT, ClientKind};
 use super::node_map::READER;
-use super::start::CLIENT_TIMEOUT;
 use super::worker::Worker;
-use crate::backend::common::load::OpSource;
-use crate::backend::common::load::PendingReads;
+use crate::backend::common::load::{OpSource, PendingReads};
 use crate::clock::monotonic;
 use crate::output::note;
 
@@ -80,7 +78,7 @@ impl FinalReads {
             });
         }
         // A drained queue cannot be read again.
-        if model == Model::Queue {
+        if model.spec().readback == Readback::Drain {
             for turn in &mut self.queued {
                 (turn.left).retain(|read| self.unanswered.contains(&identity(read)));
             }
@@ -98,19 +96,22 @@ fn identity(read: &Operation) -> String {
 impl ExternalBackend {
     /// Starts the final reads with the running servers. Servers that are down or paused stay so.
     pub(super) fn begin_final_reads(&mut self) {
-        if self.workload == Model::Commands {
-            return self.inbox.push(Observation::AllRead);
+        if self.nodes.map().workload.spec().runs_commands {
+            return self.journal.push(Observation::AllRead);
         }
-        let servers = (1..).zip(&self.servers);
+        let servers = (1..).zip(self.nodes.servers());
         let running =
             servers.filter(|(_, server)| server.is_up(None) && !server.sandbox.is_paused());
-        let running = running.filter(|(_, server)| self.map.layout.serves_clients(&server.name));
-        let running = running.filter(|(_, server)| !self.map.absent.contains(&server.name));
+        let running =
+            running.filter(|(_, server)| self.nodes.map().layout.serves_clients(&server.name));
+        let running = running.filter(|(_, server)| !self.nodes.is_absent(&server.name));
         let turns = running.map(|(number, _)| ServerReads {
             server: ServerId(number),
             left: self.reads.all(),
             // A consumer connects to several servers before it gets its first page.
-            timeouts: usize::from(self.workload == Model::Stream),
+            timeouts: usize::from(
+                self.nodes.map().workload.spec().session == SessionState::Consumer,
+            ),
             refusals: 0,
             retry_at: Duration::ZERO,
         });
@@ -129,36 +130,37 @@ impl ExternalBackend {
 
     /// Whether the client reads each partition of the `kafka` workload from its leader, whichever server's turn it is.
     fn reads_from_leaders(&self) -> bool {
-        self.workload == Model::Stream && !self.map.description.client.names_own_server()
+        self.nodes.map().workload.spec().session == SessionState::Consumer
+            && !self.nodes.map().description.client.names_own_server()
     }
 
     fn read_next(&mut self) {
         let Some(mut turn) = self.final_reads.next_server() else {
-            return self.inbox.push(Observation::AllRead);
+            return self.journal.push(Observation::AllRead);
         };
-        self.map.assign_server(READER, turn.server);
+        self.nodes.assign_server(READER, turn.server);
         let source = OpSource::FinalReads(PendingReads {
             waiting: std::mem::take(&mut turn.left),
             respawn_at: turn.retry_at,
             last_response: monotonic(),
-            refused: (self.map.description.is_sharded() && !self.reads_from_leaders())
+            refused: (self.nodes.map().description.is_sharded() && !self.reads_from_leaders())
                 .then(Vec::new),
         });
         match Worker::start(
             READER,
             ClientKind::Plan(READ_CONCURRENCY),
             source,
-            &self.map,
-            &self.network,
+            self.nodes.map(),
+            self.nodes.network(),
         ) {
             Ok(worker) => {
-                self.clients.push(worker);
+                self.clients.add(worker);
                 self.final_reads.current = Some(turn);
             }
             // The checks report the missing reads.
             Err(error) => {
                 note(&format!("warning: the final reads cannot run: {error}"));
-                self.inbox.push(Observation::AllRead);
+                self.journal.push(Observation::AllRead);
             }
         }
     }
@@ -171,14 +173,12 @@ impl ExternalBackend {
         let timeout = SILENCE_TIMEOUTS[turn.timeouts.min(SILENCE_TIMEOUTS.len() - 1)];
         // A client may not be ready because its server hangs, so try the other servers before waiting long.
         let startup = match turn.timeouts {
-            0 => timeout + 2 * self.client_startup,
+            0 => timeout + 2 * self.clients.longest_startup(),
             _ => CLIENT_TIMEOUT,
         };
-        let is_reader = |worker: &Worker| matches!(worker.source, OpSource::FinalReads(_));
-        let Some(index) = self.clients.iter().position(is_reader) else {
+        let Some(worker) = self.clients.get_mut(READER) else {
             return;
         };
-        let worker = &mut self.clients[index];
         let OpSource::FinalReads(left) = &worker.source else {
             return;
         };
@@ -191,11 +191,15 @@ impl ExternalBackend {
         if !is_complete && !is_silent {
             return;
         }
-        worker.stop(self.ready.unwrap_or_default(), &mut self.inbox);
+        worker.stop(
+            self.journal.began_at().unwrap_or_default(),
+            self.journal.inbox_mut(),
+        );
         // Drop this reader first: the next one reuses its host's address.
-        let Worker { source, .. } = self.clients.remove(index);
-        if let OpSource::FinalReads(reads) = source {
-            (self.final_reads).end_attempt(reads, !is_complete, self.workload);
+        let source = self.clients.remove(READER).map(|worker| worker.source);
+        if let Some(OpSource::FinalReads(reads)) = source {
+            self.final_reads
+                .end_attempt(reads, !is_complete, self.nodes.map().workload);
         }
         self.read_next();
     }

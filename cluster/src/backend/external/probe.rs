@@ -4,15 +4,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use paxosctl_engine::plan::Plan;
-use paxosctl_engine::plan::probe::{self, ProbeOps, Target};
+use paxosctl_engine::plan::probe::{ProbeOps, Target};
+use paxosctl_engine::plan::{Plan, probe};
 use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::{Operation, Outcome};
 
 use super::ExternalBackend;
 use super::client::{ClientKind, OP_TIMEOUT};
+use super::error::StartError;
 use super::roll_call::{Asker, EarlyAnswers, LastCall};
-use super::start::StartError;
 use super::worker::{IdCounters, Worker};
 use crate::clock::monotonic;
 
@@ -214,8 +214,8 @@ impl ExternalBackend {
             &self.probe.name,
             ClientKind::Probe,
             Default::default(),
-            &self.map,
-            &self.network,
+            self.nodes.map(),
+            self.nodes.network(),
         )?;
         self.probe.worker = Some(worker);
         while self
@@ -251,12 +251,17 @@ impl ExternalBackend {
         let Some(worker) = &mut self.probe.worker else {
             return;
         };
-        let (since, mut observed) = (self.ready.unwrap_or_else(monotonic), Vec::new());
-        worker.pump(since, &self.map, &mut self.numbers, &mut observed);
+        let (since, mut observed) = (self.journal.origin(), Vec::new());
+        worker.pump(since, self.nodes.map(), self.journal.ids(), &mut observed);
         if self.probe.asker.is_some() {
             return self.advance_roll_call(observed);
         }
-        let Some(stream) = self.probe.stream.as_mut().filter(|_| self.ready.is_some()) else {
+        let Some(stream) = self
+            .probe
+            .stream
+            .as_mut()
+            .filter(|_| self.journal.began_at().is_some())
+        else {
             return;
         };
         for observation in &observed {
@@ -264,7 +269,7 @@ impl ExternalBackend {
                 stream.complete(response.id, response.outcome);
             }
         }
-        self.inbox.append(&mut observed);
+        self.journal.extend(observed);
         if stream.is_over() {
             return self.stop_probe();
         }
@@ -273,11 +278,11 @@ impl ExternalBackend {
             // A late operation does not shift the later ones, and none is made up for.
             let interval = stream.interval / (1 + u32::from(stream.failed.is_some()));
             stream.due = (stream.due + interval).max(now + interval / 2);
-            let call = stream.send(worker, &mut self.probe.ops, since, &mut self.numbers);
+            let call = stream.send(worker, &mut self.probe.ops, since, self.journal.ids());
             if let Some(Observation::Call(call)) = &call {
                 self.reads.record_op(&call.operation);
             }
-            self.inbox.extend(call);
+            self.journal.extend(call);
         }
     }
 
@@ -298,8 +303,8 @@ impl ExternalBackend {
         if self.probe.stream.take().is_some()
             && let Some(mut worker) = self.probe.worker.take()
         {
-            worker.stop(self.time_origin(), &mut self.inbox);
-            self.probe.ended = monotonic().saturating_sub(self.time_origin());
+            worker.stop(self.journal.origin(), self.journal.inbox_mut());
+            self.probe.ended = monotonic().saturating_sub(self.journal.origin());
         }
     }
 }

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use paxosctl_engine::plan::Plan;
-use paxosctl_engine::plan::probe::{self, Target};
+use paxosctl_engine::plan::probe::Target;
+use paxosctl_engine::plan::{Plan, probe};
 use paxosctl_engine::saved::record::{Answers, Attendance};
 use paxosctl_engine::system::ClientRoute;
 use paxosctl_engine::under_test::Observation;
@@ -15,8 +15,8 @@ use paxosctl_engine::workload::{Call, OpKind, Outcome, Return};
 
 use super::ExternalBackend;
 use super::client::{ClientKind, OP_TIMEOUT, lane_count};
+use super::error::StartError;
 use super::node_map::ProcessShare;
-use super::start::StartError;
 use super::worker::{Worker, is_error};
 use crate::clock::monotonic;
 
@@ -120,7 +120,8 @@ impl ExternalBackend {
     pub(super) fn roll_call_targets(&mut self) -> Vec<Target> {
         // The shards of one group of servers can move, so only one of their keys has a constant number of servers.
         let has_shards = self
-            .map
+            .nodes
+            .map()
             .layout
             .groups
             .iter()
@@ -152,11 +153,11 @@ impl ExternalBackend {
                 name,
                 kind,
                 Default::default(),
-                &self.map,
-                &self.network,
+                self.nodes.map(),
+                self.nodes.network(),
             )?);
         }
-        Ok(lane_count(&self.probe.name, &self.map))
+        Ok(lane_count(&self.probe.name, self.nodes.map()))
     }
 
     /// Starts a new client process for each server after the run, unless they are running. Returns their client and numbers.
@@ -167,7 +168,7 @@ impl ExternalBackend {
             false => ClientKind::RollCall,
         };
         let lanes = self.start_roll_call_client(kind).unwrap_or_else(|error| {
-            self.refusals.refusal = Some(format!(
+            self.clients.abort_run(format!(
                 "the servers cannot be asked after the run: {error}"
             ));
             0
@@ -186,14 +187,16 @@ impl ExternalBackend {
             process: lane as u32,
             concurrency: 1,
         };
-        self.map.own_server_name(client, share)
+        self.nodes.map().own_server_name(client, share)
     }
 
     fn list_attendances(&mut self) {
-        let attendances = (0..lane_count(&self.probe.name, &self.map)).map(|lane| {
+        let attendances = (0..lane_count(&self.probe.name, self.nodes.map())).map(|lane| {
             let server = self.lane_server(&self.probe.name, lane);
             Attendance {
-                is_new: server.iter().any(|it| self.map.newcomers.contains(it)),
+                is_new: server
+                    .iter()
+                    .any(|it| self.nodes.map().newcomers.contains(it)),
                 server,
                 ..Attendance::default()
             }
@@ -247,7 +250,7 @@ impl ExternalBackend {
                 .take_while(|it| is_write(**it) == is_write(target));
             let same_kind = same_kind.count();
             let answers = answers(attendance, target);
-            if self.ready.is_some() {
+            if self.journal.began_at().is_some() {
                 (answers.after, answers.error) = (answers.after || is_ok, response.error.clone());
             } else if is_ok || same_kind == 1 {
                 // Only the latest answer counts, or a change of the leader would count as two servers.
@@ -275,10 +278,13 @@ impl ExternalBackend {
                 && let Some(worker) = &mut self.probe.worker
             {
                 lane.target = target;
-                let id = self.numbers.next_id();
-                if let Observation::Call(call) =
-                    worker.call((id, session), &operation, Duration::ZERO, &mut self.numbers)
-                {
+                let id = self.journal.ids().next_id();
+                if let Observation::Call(call) = worker.call(
+                    (id, session),
+                    &operation,
+                    Duration::ZERO,
+                    self.journal.ids(),
+                ) {
                     lane.open = Some(call);
                 }
                 worker.client.submit(id, session, operation);
@@ -318,7 +324,8 @@ impl ExternalBackend {
             || !plan.random.is_empty()
             || paxosctl_sim::guest::is_simulated();
         let must_return = self
-            .servers
+            .nodes
+            .servers()
             .iter()
             .any(|server| !server.spec.options.needs_operator);
         let is_needed = probe::is_active(plan)
@@ -386,7 +393,7 @@ impl ExternalBackend {
             if call.operation.function != OpKind::Read && response.outcome != Outcome::Fail {
                 call.operation.key = shared_key.clone().unwrap_or(call.operation.key);
                 self.reads.record_op(&call.operation);
-                self.inbox.extend([
+                self.journal.extend([
                     Observation::Call(call),
                     Observation::Return(Return {
                         at_us: 0,
@@ -406,7 +413,7 @@ impl ExternalBackend {
             .flat_map(|early| early.spans_us.values());
         let first_us = spans_us.map(|span_us| span_us.0).min();
         if self.roll_call.is_only_final
-            && first_us.is_some_and(|it| self.now_us() > it + FIRST_ANSWERS_US)
+            && first_us.is_some_and(|it| self.journal.now_us() > it + FIRST_ANSWERS_US)
         {
             self.count_early_answers();
         }
@@ -421,12 +428,12 @@ impl ExternalBackend {
         if is_only_final {
             self.list_attendances();
         }
-        let description = &self.map.description;
+        let description = &self.nodes.map().description;
         // Each server of a sharded system may answer for other keys than the roll call's.
         if description.is_sharded() || description.client_route(&[]) != ClientRoute::Assigned {
             return;
         }
-        let since_us = self.now_us().saturating_sub(EARLY_ANSWERS_US);
+        let since_us = self.journal.now_us().saturating_sub(EARLY_ANSWERS_US);
         for target in [Target::Read(0), Target::Write(0)] {
             let has_answered = |it: &Attendance| {
                 let answer = (it.server.clone().unwrap_or_default(), is_write(target));
@@ -495,8 +502,8 @@ impl ExternalBackend {
             return false;
         }
         let exempt = Vec::from_iter(self.roll_call.servers.iter().map(|attendance| {
-            (0..self.servers.len()).any(|index| match &attendance.server {
-                Some(name) => *name == self.servers[index].name && self.is_exempt(index),
+            (0..self.nodes.servers().len()).any(|index| match &attendance.server {
+                Some(name) => *name == self.nodes.servers()[index].name && self.is_exempt(index),
                 None => self.needs_operator(index),
             })
         }));
@@ -505,9 +512,9 @@ impl ExternalBackend {
             attendance.is_removed = attendance
                 .server
                 .as_ref()
-                .is_some_and(|it| self.map.absent.contains(it));
+                .is_some_and(|it| self.nodes.is_absent(it));
         }
-        self.roll_call.to_us = self.now_us();
+        self.roll_call.to_us = self.journal.now_us();
         let began = self.probe.asker.as_ref().and_then(|asker| asker.began);
         let is_over = is_late && began.is_some_and(|it| monotonic() >= it + MIN_FINAL_TIME);
         // A new server gets the least time even if it need not answer, since its answer may oblige the others.
@@ -524,12 +531,15 @@ impl ExternalBackend {
         if is_over
             || (!awaits_newcomer
                 && !awaits_others
-                && self.roll_call.shortfalls(&self.map.layout).is_empty())
+                && self
+                    .roll_call
+                    .shortfalls(&self.nodes.map().layout)
+                    .is_empty())
         {
             self.probe.asker = None;
             if std::mem::replace(&mut self.probe.last_call, LastCall::Skipped) == LastCall::Counted
             {
-                self.circumstances.roll_call = Some(self.roll_call.clone());
+                self.journal.circumstances_mut().roll_call = Some(self.roll_call.clone());
             }
             return false;
         }

@@ -1,10 +1,9 @@
 //! Step-by-step smoke test of an external system, which pinpoints errors in its description.
 
 use std::ffi::OsString;
-use std::fs;
-use std::io;
 use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
 use paxosctl_engine::plan::{self, Cluster, Plan};
 use paxosctl_engine::saved::record::UnmatchedAnswer;
@@ -14,11 +13,14 @@ use paxosctl_engine::workload::{Model, Operation, Outcome, Return};
 use paxosctl_hosts::{DiskSnapshot, Recording, remove_all};
 use paxosctl_text::message;
 
+use super::ExternalBackend;
+use super::client::CLIENT_TIMEOUT;
+use super::error::StartError;
+use super::monitors::{LogMarks, unrecorded_file};
 use super::node_map::{NodeMap, ProcessShare, READER};
-use super::start::{CLIENT_TIMEOUT, StartError};
-use super::start_order::Policies;
+use super::nodes::Policies;
 use super::startup_progress::{NotReadyInfo, ProgressReporter};
-use super::{ExternalBackend, monotonic};
+use crate::clock::monotonic;
 use crate::interrupt::Interrupt;
 use crate::private_fs;
 use crate::process::cpu_wait::CpuLoss;
@@ -32,7 +34,7 @@ const CACHED_FOR: Duration = Duration::from_millis(1200);
 /// A system under a smoke test. Dropping it kills all its processes.
 #[derive(Debug)]
 pub struct SmokeCluster {
-    pub(crate) system: ExternalBackend,
+    system: ExternalBackend,
     /// The node that does all operations.
     client: &'static str,
     next_id: u64,
@@ -104,14 +106,14 @@ impl SmokeCluster {
             written.map_err(|error| StartError::File(data, error))?;
         }
         let mut trial = SmokeCluster::from_plan(plan, description, dir, interrupt)?;
-        trial.system.mark_recovering();
+        trial.system.nodes.mark_recovering();
         Ok(trial)
     }
 
     /// Takes over the hosts of a run that has ended, and kills its servers and clients.
     pub fn after_run(mut system: ExternalBackend) -> SmokeCluster {
         system.clients.clear();
-        system.leader_tracker = None;
+        system.leaders.stop_tracking();
         let mut trial = SmokeCluster {
             system,
             client: READER,
@@ -127,7 +129,7 @@ impl SmokeCluster {
     ///
     /// # Errors
     /// The servers have no simulated disks.
-    pub fn record(&self) -> io::Result<()> {
+    pub fn record(&mut self) -> io::Result<()> {
         self.system.record()
     }
 
@@ -145,15 +147,17 @@ impl SmokeCluster {
     /// The files cannot be written.
     pub fn restore_disks(&mut self, disks: &[DiskSnapshot]) -> Result<(), StartError> {
         self.kill_servers();
-        for (server, files) in self.system.servers.iter_mut().zip(disks) {
-            let data = self.system.map.data(&server.name);
+        for (name, files) in self.servers().iter().zip(disks) {
+            let data = self.system.nodes.map().data(name);
             let written = clear_dir(&data).and_then(|()| files.write(&data));
             written.map_err(|error| StartError::File(data, error))?;
             // Use a new host, as after a power loss: an empty page cache and a new boot ID.
-            server.sandbox.host.end();
-            server.renew_host(&self.system.map, &self.system.network)?;
+            if let Some(server) = self.system.nodes.node_mut(name) {
+                server.sandbox.host.end();
+            }
+            self.system.nodes.renew_host(name)?;
         }
-        self.system.mark_recovering();
+        self.system.nodes.mark_recovering();
         Ok(())
     }
 
@@ -163,8 +167,8 @@ impl SmokeCluster {
     /// The files cannot be written.
     pub fn swap_files(&mut self, disks: &[DiskSnapshot]) -> Result<(), StartError> {
         self.kill_servers();
-        for (server, files) in self.system.servers.iter().zip(disks) {
-            let data = self.system.map.data(&server.name);
+        for (server, files) in self.system.nodes.servers().iter().zip(disks) {
+            let data = self.system.nodes.map().data(&server.name);
             let swapped = replace_contents(&data, files);
             swapped.map_err(|error| StartError::File(data, error))?;
         }
@@ -174,7 +178,31 @@ impl SmokeCluster {
 
     /// A file that a server wrote outside its disk, and that a reboot would not erase.
     pub(crate) fn unrecorded_file(&self) -> Option<std::path::PathBuf> {
-        self.system.unrecorded_file()
+        unrecorded_file(&self.system.nodes)
+    }
+
+    /// Begins to observe the failures that the system reports by itself.
+    pub(crate) fn begin_self_reports(&mut self) -> LogMarks {
+        self.system
+            .monitors
+            .begin_self_reports(&self.system.nodes, &mut self.system.journal)
+    }
+
+    /// A violation since `marks`: the name of its check, and its description.
+    pub(crate) fn self_report(
+        &mut self,
+        plan: &Plan,
+        marks: &LogMarks,
+    ) -> Option<(&'static str, String)> {
+        self.system.lifecycle.collect_exits(
+            &mut self.system.nodes,
+            &mut self.system.faults,
+            &mut self.system.monitors,
+            &mut self.system.journal,
+        );
+        self.system
+            .monitors
+            .self_report(plan, marks, &self.system.nodes, &self.system.journal)
     }
 
     /// The time that the system has lost to other work on the machine.
@@ -192,28 +220,34 @@ impl SmokeCluster {
 
     /// Each server's name and last lines of output.
     pub(crate) fn output_by_server(&self) -> impl Iterator<Item = (&str, Vec<String>)> {
-        let servers = self.system.servers.iter();
-        servers.map(|server| (server.name.as_str(), server.last_output(&self.system.map)))
+        let servers = self.system.nodes.servers().iter();
+        servers.map(|server| {
+            (
+                server.name.as_str(),
+                server.last_output(self.system.nodes.map()),
+            )
+        })
     }
 
     /// The servers' last lines of output, sanitized for a terminal.
     pub fn last_output(&self) -> Vec<String> {
-        let servers = self.system.servers.iter();
-        let lines = servers.flat_map(|server| server.last_output(&self.system.map));
+        let servers = self.system.nodes.servers().iter();
+        let lines = servers.flat_map(|server| server.last_output(self.system.nodes.map()));
         lines.map(|line| message(&line)).collect()
     }
 
     pub fn servers(&self) -> Vec<String> {
-        let servers = self.system.servers.iter();
+        let servers = self.system.nodes.servers().iter();
         servers.map(|server| server.name.clone()).collect()
     }
 
     /// The expanded command line of a server's first process.
     pub fn command(&self, server: &str) -> String {
-        let map = &self.system.map;
+        let map = self.system.nodes.map();
         let found = self
             .system
-            .servers
+            .nodes
+            .servers()
             .iter()
             .find(|known| known.name == server);
         let argv = found
@@ -250,7 +284,7 @@ impl SmokeCluster {
         let mut progress = ProgressReporter::new(report_after, &mut report);
         self.system.start_servers(Policies::Apply, &mut progress)?;
         self.system.run_once_ready(&mut progress)?;
-        self.system.ready = Some(monotonic());
+        self.system.journal.begin(monotonic());
         Ok(())
     }
 
@@ -261,10 +295,11 @@ impl SmokeCluster {
     pub fn start_recovering(&mut self) -> Result<(), StartError> {
         let mut silent = |_: Duration, _: &[NotReadyInfo]| {};
         let mut progress = ProgressReporter::new(Duration::MAX, &mut silent);
-        (self.system.servers.iter_mut()).for_each(|server| server.ready_at = None);
+        (self.system.nodes.servers_mut().iter_mut()).for_each(|server| server.ready_at = None);
         self.system.start_servers(Policies::Ignore, &mut progress)?;
-        (self.system.servers.iter_mut()).for_each(|server| server.ready_at = Some(monotonic()));
-        self.system.ready.get_or_insert_with(monotonic);
+        (self.system.nodes.servers_mut().iter_mut())
+            .for_each(|server| server.ready_at = Some(monotonic()));
+        self.system.journal.begin(self.system.journal.origin());
         Ok(())
     }
 
@@ -273,7 +308,7 @@ impl SmokeCluster {
     /// # Errors
     /// The client does not report that it is ready.
     pub(crate) fn ensure_client(&mut self, workload: Model) -> Result<(), StartError> {
-        match self.system.worker(self.client) {
+        match self.system.clients.get_mut(self.client) {
             Some(_) => Ok(()),
             None => self.start_client(workload),
         }
@@ -286,10 +321,10 @@ impl SmokeCluster {
     pub(crate) fn start_client(&mut self, workload: Model) -> Result<(), StartError> {
         let client = self.client.to_owned();
         self.system.submit(Op::Leave { client });
-        self.system.workload = workload;
-        self.system.map.set_workload(workload);
-        self.system.map.pointer_evidence = Default::default();
-        self.system.join(self.client, 1)?;
+        self.system.nodes.set_workload(workload);
+        self.system
+            .clients
+            .join(self.client, 1, &self.system.nodes)?;
         let mut silent = |_: Duration, _: &[NotReadyInfo]| {};
         let mut progress = ProgressReporter::new(Duration::MAX, &mut silent);
         self.system.await_clients(CLIENT_TIMEOUT, &mut progress)
@@ -303,8 +338,8 @@ impl SmokeCluster {
         let mut silent = |_: Duration, _: &[NotReadyInfo]| {};
         let mut progress = ProgressReporter::new(Duration::MAX, &mut silent);
         self.system.find_leader(&mut progress)?;
-        let leads = self.system.leader_tracker.as_ref();
-        Ok(leads.and_then(|leads| leads.leader.clone()))
+        let answer = self.system.leaders.answer();
+        Ok(answer.and_then(Result::ok).map(str::to_owned))
     }
 
     /// The leader of each role or shard that has a probe of its own.
@@ -353,22 +388,26 @@ impl SmokeCluster {
 
     /// The tail of the client's stderr, including the entries for malformed responses.
     pub fn client_stderr(&self) -> Vec<String> {
-        let mut clients = self.system.clients.iter();
-        let client = clients.find(|worker| worker.client.name == self.client);
+        let client = self.system.clients.get(self.client);
         client.map_or_else(Vec::new, |worker| {
-            worker.client.last_lines(&self.system.map)
+            worker.client.last_lines(self.system.nodes.map())
         })
     }
 
     /// The `answer` pointer, if it has not matched since the client was started.
     pub(crate) fn unmatched_answer(&self) -> Option<UnmatchedAnswer> {
-        self.system.map.pointer_evidence.unmatched()
+        self.system.nodes.map().pointer_evidence.unmatched()
     }
 
     /// The most informative server to kill: the client's own, unless it is the leader.
     pub fn pick_victim(&self, leader: Option<&str>) -> String {
-        let own = self.system.map.own_server(self.client, 0).into_iter();
-        let all = own.chain(self.system.map.servers.iter().rev());
+        let own = self
+            .system
+            .nodes
+            .map()
+            .own_server(self.client, 0)
+            .into_iter();
+        let all = own.chain(self.system.nodes.map().servers.iter().rev());
         let mut names = all.map(|node| node.name.clone());
         let fits = |name: &String| leader.is_none_or(|leader| leader != name);
         names.find(fits).unwrap_or_default()
@@ -393,7 +432,8 @@ impl SmokeCluster {
         self.apply(&Action::Start { nodes })?;
         let limits = self
             .system
-            .servers
+            .nodes
+            .servers()
             .iter()
             .map(|server| server.spec.ready_within);
         let timeout = limits.max().unwrap_or_default();
@@ -408,14 +448,9 @@ impl SmokeCluster {
                 return Err(format!("it exited ({})", death.status));
             }
             if monotonic() > deadline {
-                let mut late = self
-                    .system
-                    .settling
-                    .iter()
-                    .flatten()
-                    .map(|probe| &probe.last);
-                let reason = late.find(|reason| !reason.is_empty()).cloned();
-                let reason = reason.unwrap_or_else(|| "no answer".into());
+                let mut reasons = self.system.nodes.unsettled().map(|(_, reason)| reason);
+                let reason = reasons.find(|reason| !reason.is_empty());
+                let reason = reason.unwrap_or("no answer");
                 return Err(format!("not ready after {} s: {reason}", timeout.as_secs()));
             }
         }
@@ -423,7 +458,7 @@ impl SmokeCluster {
 
     /// Stops the system and removes its nodes' data. Returns whether any non-empty log is left.
     pub fn remove_data(self) -> bool {
-        let map = self.system.map.clone();
+        let map = self.system.nodes.map().clone();
         drop(self);
         let nodes = fs::read_dir(map.root()).into_iter().flatten().flatten();
         let nodes: Vec<String> = nodes
@@ -454,7 +489,7 @@ impl SmokeCluster {
     /// Polls for observations for up to 100 ms.
     fn poll_events(&mut self) -> Result<Vec<Observation>, StartError> {
         self.system.check_interrupt()?;
-        let until = self.system.now() + Duration::from_millis(100);
+        let until = self.system.journal.now() + Duration::from_millis(100);
         let seen = observe(&mut self.system, until);
         for observation in &seen {
             if let Observation::Died {

@@ -4,10 +4,7 @@ use std::time::Duration;
 
 use paxosctl_text::{message, truncate};
 
-use super::diagnose::{self, ListenAddrs};
-use super::start::LAST_LINES;
-use super::start_order::Startup;
-use super::{ExternalBackend, monotonic};
+use crate::clock::monotonic;
 
 /// Characters shown of an output line. The error of a failed start quotes more.
 const MAX_LINE_LENGTH: usize = 120;
@@ -84,50 +81,6 @@ impl<'a> ProgressReporter<'a> {
                 }
             }
             (self.report)(monotonic().saturating_sub(self.origin), &late);
-        }
-    }
-}
-
-impl ExternalBackend {
-    /// The nodes that the startup is still waiting for.
-    pub(super) fn not_ready(&self, starting: &Startup) -> Vec<NotReadyInfo> {
-        let probes = starting.probes.iter().zip(&starting.ready).enumerate();
-        let open = probes.filter(|(_, (_, is_ready))| !**is_ready);
-        let servers = open.filter_map(|(index, (probes, _))| {
-            Some(self.describe_not_ready(index, &probes.as_ref()?.last))
-        });
-        let services = self.sidecars.iter().filter_map(|service| {
-            Some(NotReadyInfo {
-                last_lines: service.server.last_output(&self.map),
-                ..NotReadyInfo::new(&service.server.name, service.not_ready_reason()?)
-            })
-        });
-        let preparing = self.nodes().filter_map(|node| {
-            let output = node.preparing()?.output();
-            Some(NotReadyInfo {
-                last_lines: output[output.len().saturating_sub(LAST_LINES)..].to_vec(),
-                ..NotReadyInfo::new(&node.name, "`prepare` is running")
-            })
-        });
-        let setups = starting.setups.iter().filter_map(|setup| setup.waiting());
-        preparing
-            .chain(servers)
-            .chain(services)
-            .chain(setups)
-            .collect()
-    }
-
-    fn describe_not_ready(&self, index: usize, reason: &str) -> NotReadyInfo {
-        let server = &self.servers[index];
-        let logs = server.log_paths(&self.map);
-        let is_silent = (logs.iter()).all(|path| path.metadata().is_ok_and(|file| file.len() == 0));
-        let ip = self.map.node(&server.name);
-        let ip = ip.and_then(|node| node.ip.parse().ok());
-        let listens = ListenAddrs::from_pid(server.sandbox.host.init_pid());
-        NotReadyInfo {
-            last_lines: server.last_output(&self.map),
-            help: ip.and_then(|ip| diagnose::help(&server.spec.ready, &listens, ip, is_silent)),
-            ..NotReadyInfo::new(&server.name, reason)
         }
     }
 }

@@ -2,20 +2,22 @@
 
 use std::time::Duration;
 
-use paxosctl_engine::plan::Watch;
+use paxosctl_engine::plan::{Load, Watch};
 use paxosctl_engine::saved::record::{Circumstances, CpuWait};
+use paxosctl_engine::system::Rejoin;
 use paxosctl_engine::under_test::{
-    Action, Backend, BackendError, ClientBackend, ClosingStep, CommandStage, Delivery, JobId,
-    LeaderStatus, NodeChange, Observation, Op, OperatorBackend, ProbeBackend, RestartDoubt,
-    ServerQuery, TriggerBackend,
+    Action, Backend, BackendError, ClientBackend, ClosingStep, CommandId, CommandResult,
+    CommandStage, Delivery, JobId, LeaderStatus, NodeChange, Observation, Op, OperatorBackend,
+    ProbeBackend, ServerQuery, TriggerBackend,
 };
 use paxosctl_engine::workload::watch::LastAcks;
+use paxosctl_engine::workload::{ModelExt, SessionState};
 
-use super::readiness::Prober;
-use super::resources::ResourceMonitor;
-use super::worker::Worker;
-use super::{ExternalBackend, OpSource};
-use crate::clock::monotonic;
+use super::ExternalBackend;
+use super::faults::{require_names, survey_changed_clocks, survey_initial_skews};
+use super::leaders::is_answered_by_tracker;
+use super::server::Server;
+use super::triggers::{is_triggered, trigger_hint};
 use crate::process::wait::{ProcessMonitor, not_started};
 
 impl Backend for ExternalBackend {
@@ -24,18 +26,21 @@ impl Backend for ExternalBackend {
     }
 
     fn now(&self) -> Duration {
-        self.ready
-            .map_or(Duration::ZERO, |ready| monotonic().saturating_sub(ready))
+        self.journal.now()
     }
 
     fn apply(&mut self, action: &Action) -> Result<Vec<NodeChange>, BackendError> {
         if let Action::Machine { rules } = action {
-            self.require_names(rules)?;
+            require_names(rules, &self.nodes)?;
         }
         self.note_fault();
         paxosctl_sim::guest::tick();
         let mut changes = self.execute(action)?;
-        changes.extend(self.survey_changed_clocks(&changes));
+        changes.extend(survey_changed_clocks(
+            &changes,
+            &mut self.nodes,
+            &mut self.journal,
+        ));
         Ok(changes)
     }
 
@@ -43,19 +48,23 @@ impl Backend for ExternalBackend {
         self.note_fault();
         paxosctl_sim::guest::tick();
         let job = self.begin_job(action)?;
-        Some(self.jobs.insert(job))
+        Some(self.lifecycle.add_job(job))
     }
 
     fn poll_action(&mut self, id: JobId) -> Option<Vec<NodeChange>> {
-        let job = self.jobs.jobs.remove(&id)?;
-        let progress = self.advance_job(job);
-        progress.map_err(|job| self.jobs.jobs.insert(id, job)).ok()
+        self.lifecycle.poll_job(
+            id,
+            &mut self.nodes,
+            &mut self.faults,
+            &mut self.operator,
+            &mut self.monitors,
+            &mut self.journal,
+        )
     }
 
     fn cancel_action(&mut self, id: JobId) {
-        if let Some(job) = self.jobs.jobs.remove(&id) {
-            self.cancel_job(job);
-        }
+        self.lifecycle
+            .cancel_job(id, &mut self.nodes, &mut self.operator);
     }
 
     fn triggers(&mut self) -> Option<&mut dyn TriggerBackend> {
@@ -75,18 +84,18 @@ impl Backend for ExternalBackend {
     }
 
     fn failure(&self) -> Option<BackendError> {
-        self.refusals.refusal.clone().map(BackendError)
+        self.clients.failure().cloned().map(BackendError)
     }
 
     fn submit(&mut self, op: Op) {
         match op {
             Op::Join { client } => {
-                if let Err(error) = self.join(&client, 1) {
-                    self.inbox.push(not_started(&client, &error));
+                if let Err(error) = self.clients.join(&client, 1, &self.nodes) {
+                    self.journal.push(not_started(&client, &error));
                 }
             }
             Op::Leave { client } => {
-                self.clients.retain(|worker| worker.client.name != client);
+                self.clients.remove(&client);
             }
             Op::Do {
                 id,
@@ -96,44 +105,25 @@ impl Backend for ExternalBackend {
                 if let Some(key) = &operation.key {
                     self.reads.record_key(key);
                 }
-                if self.worker(&client).is_some_and(|it| it.client.is_starting) {
-                    self.early_ops.insert(id, self.now());
-                }
-                match self.worker(&client) {
-                    Some(Worker {
-                        client,
-                        source: OpSource::Single(waiting),
-                        ..
-                    }) if !client.is_down => waiting.push_back((id, operation)),
-                    _ => self.inbox.push(Observation::Refused { id }),
-                }
+                self.clients
+                    .submit(&client, id, operation, &mut self.journal);
             }
             Op::Load { name, load } => self.start_load(&name, &load),
             Op::EndLoad { name } => {
-                self.end_command_load(&name);
+                self.commands
+                    .end_load(&name, &mut self.nodes, &mut self.journal);
                 self.end_load(name);
             }
             Op::Settle => {
-                self.allow_stalls(None);
-                for server in &mut self.servers {
-                    server.http_requests.begin_settling(self.settle_limit);
-                }
-                let servers = self.servers.iter();
-                let again = servers.map(|server| match &self.map.absent {
-                    absent if absent.is_empty() => Prober::new(server),
-                    absent if absent.contains(&server.name) => Prober::default(),
-                    // A probe of all servers would wait for the removed ones.
-                    _ => Prober::single_server(server, &self.map),
-                });
-                self.settling = Some(again.collect());
+                self.faults.allow_stalls(None, &self.nodes);
+                self.nodes.begin_settling();
             }
             Op::ReadLogs => {
-                let probes = self.settling.iter().flatten().zip(&self.servers);
-                let unready = probes.filter(|(probe, _)| !probe.has_passed());
-                self.circumstances.unready = unready.map(|(_, it)| it.name.clone()).collect();
-                self.count_hits();
-                self.survey_initial_skews();
-                self.save_file_operations();
+                let unready = self.nodes.unsettled().map(|(server, _)| server.to_owned());
+                self.journal.circumstances_mut().unready = unready.collect();
+                self.faults.count_link_hits(&self.nodes, &mut self.journal);
+                survey_initial_skews(&mut self.nodes, &mut self.journal);
+                self.triggers.save_file_operations(&self.nodes);
                 self.begin_final_reads();
             }
             // Only the chat has these operations.
@@ -143,102 +133,116 @@ impl Backend for ExternalBackend {
 
     fn poll(&mut self, until: Duration, _: Delivery, observed: &mut Vec<Observation>) {
         self.pump();
-        while self.inbox.is_empty() && !self.interrupt.is_set() {
-            let now = self.now();
+        while self.journal.inbox().is_empty() && !self.interrupt.is_set() {
+            let now = self.journal.now();
             if now >= until {
                 break;
             }
             self.wait(until - now);
         }
-        if self.inbox.contains(&Observation::AllRead) {
-            self.finish_storage();
-            self.finish_assertions();
+        if self.journal.inbox().contains(&Observation::AllRead) {
+            self.monitors
+                .after_final_reads(&self.nodes, &mut self.journal);
         }
-        if self.cpu.is_due() {
+        if self.monitors.cpu().is_due() {
             self.sample_cpu();
         }
-        self.sample_resources();
-        std::mem::swap(observed, &mut self.inbox);
+        self.monitors.sample(&self.nodes, &self.journal);
+        std::mem::swap(observed, self.journal.inbox_mut());
     }
 
     fn circumstances(&mut self) -> Circumstances {
         self.sample_cpu();
-        let since = self.ready.unwrap_or_default();
-        let recreations = self.map.creations.recreations(since);
+        let since = self.journal.began_at().unwrap_or_default();
+        let recreations = self.nodes.map().creations.recreations(since);
         if let Some(first) = recreations.first() {
             crate::output::note(&format!("warning: {first}"));
         }
+        let events = self.triggers.take_event_counter();
+        let observed = self.monitors.finish(events, &mut self.nodes, &self.journal);
         Circumstances {
             recreations,
             commands: self.commands.summary(),
-            unmatched_answer: self.map.pointer_evidence.unmatched().map(Box::new),
-            resources: self
-                .resources
-                .take()
-                .map(ResourceMonitor::finish)
-                .unwrap_or_default(),
-            cpu_waits: self.cpu.waits().to_vec(),
-            ..self.finish_events()
+            unmatched_answer: self.nodes.map().pointer_evidence.unmatched().map(Box::new),
+            ..observed
         }
     }
 
     fn final_stop(&mut self, circumstances: &mut Circumstances) {
-        if self.has_final_stop {
-            self.stop_servers(circumstances);
+        if self.lifecycle.has_final_stop() {
+            // A server may wait for its clients to leave.
+            self.clients.clear();
+            self.lifecycle.stop_servers(
+                circumstances,
+                &mut self.nodes,
+                &mut self.faults,
+                &mut self.monitors,
+                &mut self.journal,
+                &self.interrupt,
+            );
         }
     }
 
     fn unplug(&mut self, servers: &[String]) {
         // Without a breakable disk, the power loss is refused.
         let is_target =
-            |server: &&mut super::Server| server.disk.is_some() && servers.contains(&server.name);
-        for server in self.servers.iter_mut().filter(is_target) {
+            |server: &&mut Server| server.disk.is_some() && servers.contains(&server.name);
+        for server in self.nodes.servers_mut().iter_mut().filter(is_target) {
             server.sandbox.host.disconnect();
         }
     }
 
     fn cpu_waits(&self) -> &[CpuWait] {
-        self.cpu.waits()
+        self.monitors.cpu().waits()
     }
 }
 
 impl TriggerBackend for ExternalBackend {
     fn has_printed(&mut self, server: &str, text: &str) -> bool {
-        self.is_triggered(server, text)
+        is_triggered(
+            server,
+            text,
+            &self.nodes,
+            self.leaders.terms(),
+            &self.journal,
+        )
     }
 
     fn why_not_printed(&mut self, server: &str, text: &str) -> String {
-        self.trigger_hint(server, text)
+        trigger_hint(server, text, &self.nodes, &self.journal)
     }
 
     fn watch(&mut self, id: usize, watch: &Watch) {
-        self.arm(id, watch);
+        self.triggers
+            .arm(id, watch, &self.nodes, self.leaders.terms());
     }
 
     fn watch_fired_on(&mut self, id: usize) -> Option<String> {
-        self.fired_on(id)
+        self.triggers
+            .fired_on(id, &self.nodes, self.leaders.terms(), &mut self.journal)
     }
 
     fn why_watch_not_fired(&mut self, id: usize) -> Option<String> {
-        self.watch_hint(id)
+        self.triggers
+            .watch_hint(id, &self.nodes, self.leaders.terms(), &self.journal)
     }
 
     fn end_watch(&mut self, id: usize) {
-        self.disarm(id);
+        self.triggers.disarm(id, &mut self.journal);
     }
 
     fn has_lost_thread(&mut self, id: usize) -> bool {
-        self.failpoints.has_lost_thread(id, self.now_us())
+        self.triggers.has_lost_thread(id, self.journal.now_us())
     }
 }
 
 impl ClientBackend for ExternalBackend {
     fn client_awaited_since(&self, id: u64) -> Option<Duration> {
-        self.early_ops.get(&id).copied()
+        self.clients.awaited_since(id)
     }
 
     fn client_startup(&self) -> Duration {
-        self.client_startup
+        self.clients.longest_startup()
     }
 
     fn poll_watches(&mut self, acks: &LastAcks, is_late: bool) -> bool {
@@ -254,50 +258,115 @@ impl ClientBackend for ExternalBackend {
     }
 
     fn poll_test_commands(&mut self, stage: CommandStage, is_late: bool) -> Option<String> {
-        let awaited = self.advance_command_stage(stage, is_late);
+        let are_members_able = self.are_members_able();
+        let awaited = self.commands.advance_stage(
+            stage,
+            is_late,
+            are_members_able,
+            &mut self.nodes,
+            &self.faults,
+            &mut self.journal,
+        );
         if awaited.is_none() {
-            self.read_assertions();
+            self.monitors.after_commands(&mut self.journal);
         }
         awaited
     }
 
     fn watches_exits(&self, settle: Duration, deadline: Duration) -> bool {
-        self.is_watching_exits(settle, deadline)
+        self.lifecycle
+            .allowed_exits()
+            .is_watching(settle, deadline, &self.nodes, &self.journal)
     }
 }
 
 impl ProbeBackend for ExternalBackend {
     fn begin_probe(&mut self, query: Option<&ServerQuery>) -> JobId {
-        self.start_probe(query)
+        self.leaders.start_probe(query, &self.nodes)
     }
 
     fn poll_probe(&mut self, id: JobId) -> Option<Result<String, String>> {
-        self.advance_search(id)
+        self.leaders
+            .poll_probe(id, &mut self.nodes, &mut self.journal)
     }
 
     fn cancel_probe(&mut self, id: JobId) {
-        self.end_probe(id);
+        self.leaders.end_probe(id, &self.nodes, &mut self.journal);
     }
 
     fn asks_leader_probe(&self, query: &ServerQuery) -> bool {
-        self.is_answered_by_tracker(query)
+        is_answered_by_tracker(query, &self.nodes)
     }
 
     fn leader_status(&self) -> LeaderStatus {
-        let in_run = |time: Option<Duration>| time?.checked_sub(self.ready?);
-        let restarts = self.servers.iter().filter_map(|server| {
-            let doubt = RestartDoubt {
-                is_presumed: self.leader_evidence.is_presumed(&server.name),
-                awaited_until: in_run(self.leader_evidence.awaited_until(&server.name)),
-                doubted_until: in_run(self.terms.doubted_until(&server.name)),
-            };
-            (doubt != RestartDoubt::default()).then(|| (server.name.clone(), doubt))
-        });
-        let tracker = self.leader_tracker.as_ref();
-        LeaderStatus {
-            rejection: tracker.and_then(|tracker| tracker.doubt.clone()),
-            disputed_until: in_run(tracker.and_then(|tracker| tracker.disputed_until)),
-            restarts: restarts.collect(),
+        self.leaders.status(&self.nodes, &self.journal)
+    }
+}
+
+impl OperatorBackend for ExternalBackend {
+    fn start_action(&mut self, node: &str, action: &str) -> CommandId {
+        self.note_fault();
+        self.operator.start_action(node, action, &mut self.nodes)
+    }
+
+    fn start_digest(&mut self, server: &str) -> CommandId {
+        self.operator.start_digest(server, &mut self.nodes)
+    }
+
+    fn digest_difference(&self, servers: [&str; 2]) -> Option<String> {
+        self.operator.digest_difference(servers, &self.nodes)
+    }
+
+    fn initial_digests(&self) -> Vec<(String, CommandResult)> {
+        self.operator.initial_digests()
+    }
+
+    fn take_result(&mut self, command: CommandId) -> Option<CommandResult> {
+        self.operator.take_result(command)
+    }
+
+    fn cancel(&mut self, command: CommandId) {
+        self.operator.cancel(command, &mut self.nodes);
+    }
+
+    fn set_member(&mut self, server: &str, is_member: bool) {
+        self.nodes.set_member(server, is_member);
+    }
+
+    fn prepare_rejoin(&mut self, server: &str, rejoin: &Rejoin) {
+        self.operator
+            .prepare_rejoin(server, rejoin, &mut self.nodes);
+    }
+}
+
+impl ExternalBackend {
+    fn start_load(&mut self, name: &str, load: &Load) {
+        if self
+            .commands
+            .start_load(name, load, &self.nodes, &self.journal)
+        {
+            return;
         }
+
+        let keys = load.work.as_ref().map_or(10, |work| work.keys);
+        if self.nodes.map().workload.has_keys() {
+            for key in 0..keys {
+                self.reads.record_key(&format!("k{key}").into());
+            }
+        }
+        self.closing.note_load(name, load);
+        self.clients
+            .start_load(name, load, &self.nodes, &mut self.journal);
+    }
+
+    /// Stops a load early. In the `watch` workload its processes stay, because they hold the watches. The load has
+    /// run out by then, unless the run is ending, and its last operations time out.
+    fn end_load(&mut self, name: String) {
+        if self.nodes.map().workload.spec().session != SessionState::Watches
+            || self.interrupt.is_set()
+        {
+            self.clients.remove(&name);
+        }
+        self.journal.push(Observation::LoadDone { name });
     }
 }

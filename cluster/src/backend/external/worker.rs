@@ -13,8 +13,8 @@ use paxosctl_judge::workloads::kafka;
 use serde_json::{Value as Json, json};
 
 use super::client::{Client, ClientKind};
+use super::error::StartError;
 use super::node_map::NodeMap;
-use super::start::StartError;
 use crate::backend::common::dequeue::is_empty_dequeue;
 use crate::backend::common::load::CompletedOp;
 use crate::backend::common::load::OpSource;

@@ -124,7 +124,7 @@ pub(in crate::commands) fn supervised(
         plan.system.name(),
         plans::stable_path(&plan.path),
         backend.dir().to_owned(),
-        backend.init_processes(),
+        backend.nodes().init_processes(),
     );
     let header = RecordHeader::for_external(&state, plan);
     let external = SupervisedExternal::new(backend, publisher, state);

@@ -6,8 +6,9 @@ use paxosctl_engine::saved::record::{Fact, LastingErrors, Retries, Service, Stuc
 
 use super::error_rate::{FIRST_OPERATIONS, Route};
 use super::retries::Round;
+use crate::backend::common::load::OpSource;
+use crate::backend::external::ExternalBackend;
 use crate::backend::external::worker::Completion;
-use crate::backend::external::{ExternalBackend, OpSource};
 use crate::clock::monotonic;
 
 impl ExternalBackend {
@@ -15,7 +16,7 @@ impl ExternalBackend {
         let route = self.route(done.server.as_deref(), !done.operation.only_reads());
         let is_misdirected = self.may_choose_removed()
             && match &done.server {
-                Some(server) => self.map.absent.contains(server),
+                Some(server) => self.nodes.is_absent(server),
                 None => done.error.as_deref().is_some_and(is_connection_error),
             };
         let closing = &mut self.closing;
@@ -35,20 +36,21 @@ impl ExternalBackend {
 
     /// Whether a client that chooses among the servers may choose a removed one.
     fn may_choose_removed(&self) -> bool {
-        !self.closing.are_clients_pinned && !self.map.absent.is_empty()
+        !self.closing.are_clients_pinned && !self.nodes.map().absent.is_empty()
     }
 
     /// The server counts only for a client that cannot choose another.
-    pub(super) fn route(&self, server: Option<&str>, is_write: bool) -> Route {
+    fn route(&self, server: Option<&str>, is_write: bool) -> Route {
         let server = server.filter(|_| self.closing.are_clients_pinned);
-        let index = server.and_then(|server| self.servers.iter().position(|it| it.name == server));
+        let index =
+            server.and_then(|server| self.nodes.servers().iter().position(|it| it.name == server));
         (index.map(|index| index as u16), is_write)
     }
 
     /// Whether a client's server is required to serve. An unknown server may be any.
     fn is_required(&self, server: Option<&str>) -> bool {
-        let servers = (0..self.servers.len())
-            .filter(|index| server.is_none_or(|it| it == self.servers[*index].name));
+        let servers = (0..self.nodes.servers().len())
+            .filter(|index| server.is_none_or(|it| it == self.nodes.servers()[*index].name));
         !servers.into_iter().any(|index| self.is_exempt(index))
     }
 
@@ -108,7 +110,7 @@ impl ExternalBackend {
     pub(super) fn resume_next_load(&mut self) {
         let controls = self.controls();
         let is_due = |route| controls.contains(&route);
-        for worker in &mut self.clients {
+        for worker in self.clients.iter_mut() {
             let (name, closing) = (&worker.client.name, &mut self.closing);
             let errors = closing.loads.get_mut(name);
             match (&mut worker.source, errors) {
@@ -124,8 +126,12 @@ impl ExternalBackend {
         self.closing.controls = controls;
         // A removed server could answer with any error. Without it, only the members' errors are left.
         if self.closing.resumed.is_some() && self.may_choose_removed() {
-            let removed =
-                (self.servers.iter_mut()).filter(|server| self.map.absent.contains(&server.name));
+            let absent = self.nodes.map().absent.clone();
+            let removed = self
+                .nodes
+                .servers_mut()
+                .iter_mut()
+                .filter(|server| absent.contains(&server.name));
             removed.for_each(|server| server.signal(None, Signal::SIGKILL));
         }
     }
@@ -136,9 +142,11 @@ impl ExternalBackend {
                 server, is_write, ..
             } if !retries.has_recovered => {
                 let route = self.route(server.as_deref(), *is_write);
-                (self.closing.failed_clients).push((vec![route], Fact::Retries(retries)));
+                self.closing
+                    .failed_clients
+                    .push((vec![route], Fact::Retries(retries)));
             }
-            _ => self.report_fact(Fact::Retries(retries)),
+            _ => self.journal.report(Fact::Retries(retries)),
         }
     }
 
@@ -178,7 +186,7 @@ impl ExternalBackend {
         let controls = self.controls();
         for (routes, fact) in std::mem::take(&mut self.closing.failed_clients) {
             if routes.iter().all(|route| controls.contains(route)) {
-                self.report_fact(fact);
+                self.journal.report(fact);
             }
         }
     }

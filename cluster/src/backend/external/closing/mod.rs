@@ -19,7 +19,7 @@ use paxosctl_engine::plan::{Load, Plan};
 use paxosctl_engine::saved::record::{Fact, Service, StuckClient};
 use paxosctl_engine::system::ClientRoute;
 use paxosctl_engine::under_test::{ClosingStep, Observation};
-use paxosctl_engine::workload::{Call, Model, OpKind, Operation};
+use paxosctl_engine::workload::{Call, ModelExt, OpKind, Operation, SessionState};
 
 use super::ExternalBackend;
 use super::client::OP_TIMEOUT;
@@ -28,10 +28,11 @@ use super::roll_call::MIN_FINAL_TIME;
 use super::server::Server;
 use super::worker::Completion;
 use crate::clock::monotonic;
-use error_rate::{CumulativeSum, LoadErrors, Route};
 use partitions::Partitions;
 use retries::Round;
 use services::Services;
+
+pub use error_rate::{CumulativeSum, FIRST_OPERATIONS, LoadErrors, Route};
 
 #[derive(Debug, Default)]
 pub(super) struct Closing {
@@ -105,7 +106,7 @@ impl Closing {
 impl ExternalBackend {
     /// Notes the operations that have completed, and sends the retries that are due.
     pub(super) fn pump_closing(&mut self) {
-        let (since, mut completions) = (self.time_origin(), Vec::new());
+        let (since, mut completions) = (self.journal.origin(), Vec::new());
         (self.closing.stuck.iter_mut()).for_each(|stuck| stuck.is_silent = false);
         for worker in self.clients.iter_mut().chain(&mut self.probe.worker) {
             let Closing {
@@ -136,7 +137,7 @@ impl ExternalBackend {
         self.send_retries();
         // No plan has asked the other servers to survive that.
         if self.closing.has_killed_founder {
-            self.inbox
+            self.journal
                 .retain(|seen| !matches!(seen, Observation::Died { .. }));
         }
     }
@@ -152,7 +153,9 @@ impl ExternalBackend {
             _ if client == self.probe.name && done.operation.function != OpKind::Enqueue => {}
             _ => {
                 // The retries of a partition write.
-                if self.workload == Model::Stream && self.probe.may_write {
+                if self.nodes.map().workload.spec().session == SessionState::Consumer
+                    && self.probe.may_write
+                {
                     closing.partitions.complete(client, &done);
                 }
                 closing.services.complete(client, done);
@@ -162,21 +165,29 @@ impl ExternalBackend {
 
     /// Whether a server need not answer after the run: it was removed, has exited, or needs an operator.
     pub(super) fn is_exempt(&self, index: usize) -> bool {
-        let server = &self.servers[index];
-        self.needs_operator(index) || !server.is_up(None) || self.map.absent.contains(&server.name)
+        let server = &self.nodes.servers()[index];
+        self.needs_operator(index) || !server.is_up(None) || self.nodes.is_absent(&server.name)
     }
 
     pub(super) fn needs_operator(&self, index: usize) -> bool {
-        (self.servers[index].spec.options.needs_operator && self.closing.services.has_faulted)
-            || self.has_disk_error(index)
+        (self.nodes.servers()[index].spec.options.needs_operator
+            && self.closing.services.has_faulted)
+            || self.faults.has_disk_error(&self.nodes.servers()[index])
     }
 
     /// Whether the plan has left every member able to work. Otherwise any key may depend on a server that is not.
     pub(super) fn are_members_able(&self) -> bool {
-        let is_member = |server: &str| !self.map.absent.iter().any(|absent| absent == server);
-        let layout = &self.map.layout;
-        (0..self.servers.len())
-            .all(|index| !self.is_exempt(index) || !is_member(&self.servers[index].name))
+        let is_member = |server: &str| {
+            !self
+                .nodes
+                .map()
+                .absent
+                .iter()
+                .any(|absent| absent == server)
+        };
+        let layout = &self.nodes.map().layout;
+        (0..self.nodes.servers().len())
+            .all(|index| !self.is_exempt(index) || !is_member(&self.nodes.servers()[index].name))
             && (!layout.is_structured || layout.has_quorums(is_member))
     }
 
@@ -231,7 +242,7 @@ impl ExternalBackend {
                 let failing = self.failing_clients();
                 if self.prepare_last_roll_call(!failing.is_empty()) || !keys.is_empty() {
                     // A server may take only one connection at a time.
-                    (self.clients).retain(|it| {
+                    self.clients.retain(|it| {
                         failing.contains(&it.client.name) || it.client.has_stuck_process()
                     });
                 }
@@ -252,9 +263,9 @@ impl ExternalBackend {
                 let mut lanes = self.start_askers();
                 // The first server may answer before it dies.
                 lanes.retain(|(client, lane)| {
-                    self.lane_server(client, *lane).as_ref() != Some(&self.servers[0].name)
+                    self.lane_server(client, *lane).as_ref() != Some(&self.nodes.servers()[0].name)
                 });
-                self.servers[0].signal(None, Signal::SIGKILL);
+                self.nodes.servers_mut()[0].signal(None, Signal::SIGKILL);
                 self.closing.has_killed_founder = true;
                 round.add(Service::Takeover, &operations, &lanes);
             }
@@ -270,15 +281,16 @@ impl ExternalBackend {
 
     /// Whether the servers that have joined are a quorum without the first.
     fn can_take_over(&self) -> bool {
-        let is_member = |server: &&Server| !self.map.absent.contains(&server.name);
-        let others = self.servers.iter().skip(1).filter(is_member);
+        let is_member = |server: &&Server| !self.nodes.is_absent(&server.name);
+        let others = self.nodes.servers().iter().skip(1).filter(is_member);
         let running = Vec::from_iter(others.filter(|it| it.is_up(None)).map(|it| &*it.name));
-        match self.map.layout.is_structured {
+        match self.nodes.map().layout.is_structured {
             true => self
-                .map
+                .nodes
+                .map()
                 .layout
                 .has_quorums(|server| running.contains(&server)),
-            false => 2 * running.len() > self.servers.iter().filter(is_member).count(),
+            false => 2 * running.len() > self.nodes.servers().iter().filter(is_member).count(),
         }
     }
 
@@ -295,7 +307,7 @@ impl ExternalBackend {
     fn send_retries(&mut self) {
         let is_recorded = !self.closing.is_after_history();
         let (now, Some(round)) = (
-            monotonic().saturating_sub(self.time_origin()),
+            monotonic().saturating_sub(self.journal.origin()),
             &mut self.closing.round,
         ) else {
             return;
@@ -304,14 +316,14 @@ impl ExternalBackend {
             let mut workers = self.clients.iter_mut().chain(&mut self.probe.worker);
             let worker = workers.find(|worker| worker.client.name == sender.client)?;
             let session = worker.client.aim_at_process(sender.process)?;
-            let (id, mut operation) = (self.numbers.next_id(), operation.clone());
+            let (id, mut operation) = (self.journal.ids().next_id(), operation.clone());
             if !matches!(service, Service::Deletion { .. }) {
                 operation = self.probe.ops.renew(operation);
             }
-            let call = worker.call((id, session), &operation, now, &mut self.numbers);
+            let call = worker.call((id, session), &operation, now, self.journal.ids());
             if is_recorded {
                 self.closing.services.invoke(&operation);
-                self.inbox.push(call);
+                self.journal.push(call);
             }
             worker.client.submit(id, session, operation);
             worker.client.flush();
@@ -373,7 +385,7 @@ impl ExternalBackend {
             ClosingStep::StuckClients => {
                 self.stop_askers();
                 for stuck in Vec::from_iter(self.stuck_clients()) {
-                    self.report_fact(Fact::StuckClient(stuck));
+                    self.journal.report(Fact::StuckClient(stuck));
                 }
             }
             _ => {}

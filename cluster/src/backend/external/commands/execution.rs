@@ -16,14 +16,17 @@ use paxosctl_engine::workload::{Outcome, Return};
 use paxosctl_hosts::Program;
 use paxosctl_text::message;
 
-use super::super::exec::Exec;
-use super::super::node_map::ProcessShare;
-use super::super::start::StartError;
-use super::super::{ExternalBackend, assertions};
+use super::Commands;
 use super::junit::Reports;
 use super::load::Turn;
 use super::test_fault::{lacks_program, test_fault};
 use crate::backend::common::output_capture::without_escapes;
+use crate::backend::external::error::StartError;
+use crate::backend::external::faults::Faults;
+use crate::backend::external::host::Exec;
+use crate::backend::external::journal::Journal;
+use crate::backend::external::node_map::{ProcessShare, assertion_files};
+use crate::backend::external::nodes::Nodes;
 use crate::clock::monotonic;
 
 /// Default time limits: of what is repeated during the faults, of any other check or setup, and of what runs until the end.
@@ -65,7 +68,7 @@ pub(super) struct Execution {
     pub is_interrupted: bool,
     /// Whether a fault that fails disk operations was active in its node while it ran.
     has_met_disk_fault: bool,
-    pub(super) exec: Exec,
+    pub exec: Exec,
     pub began: Duration,
 }
 
@@ -79,14 +82,20 @@ enum Ending {
     NotStarted(String),
 }
 
-impl ExternalBackend {
+impl Commands {
     /// Begins an execution. Its host must be up.
-    pub(super) fn launch_command(&mut self, entry: usize, attempt: Attempt) {
-        self.sample_answers_around(entry);
-        self.report_command(entry, false);
+    pub(super) fn launch(
+        &mut self,
+        entry: usize,
+        attempt: Attempt,
+        nodes: &mut Nodes,
+        journal: &mut Journal,
+    ) {
+        self.sample_answers_around(entry, nodes, journal);
+        self.report_command(entry, false, journal);
         let began = monotonic();
-        match self.spawn_command(entry, &attempt) {
-            Ok(exec) => self.commands.running.push(Execution {
+        match self.spawn_command(entry, &attempt, nodes, journal) {
+            Ok(exec) => self.running.push(Execution {
                 entry,
                 attempt,
                 cut_at: None,
@@ -97,43 +106,43 @@ impl ExternalBackend {
             }),
             Err(error) => {
                 let ending = Ending::NotStarted(error.to_string());
-                self.end_execution(entry, attempt, began, ending, "");
+                self.end_execution(entry, attempt, began, ending, "", nodes, journal);
             }
         }
-        self.note_disk_faults_of_commands();
     }
 
     /// Marks the executions whose node has a failing disk now. A program may give up after an I/O error.
-    pub(in super::super) fn note_disk_faults_of_commands(&mut self) {
-        let commands = &mut self.commands;
-        for execution in &mut commands.running {
-            let host = &commands.entries[execution.entry].place.host;
-            let mut rules = self.host_faults.rules(host).iter();
+    ///
+    /// Call it after the rules have changed, and after executions have begun.
+    pub fn note_disk_faults(&mut self, faults: &Faults) {
+        for execution in &mut self.running {
+            let host = &self.entries[execution.entry].place.host;
+            let mut rules = faults.rules(host).iter();
             execution.has_met_disk_fault |= rules.any(|rule| rule.what.is_fatal());
         }
     }
 
-    fn report_command(&mut self, entry: usize, has_ended: bool) {
-        let name = self.commands.entries[entry].command.name.clone();
+    fn report_command(&mut self, entry: usize, has_ended: bool, journal: &mut Journal) {
+        let name = self.entries[entry].command.name.clone();
         let event = CommandEvent { name, has_ended };
-        self.inbox.push(Observation::Command(event));
+        journal.push(Observation::Command(event));
     }
 
-    fn spawn_command(&mut self, entry: usize, attempt: &Attempt) -> Result<Exec, StartError> {
-        let now = monotonic().saturating_sub(self.time_origin());
-        let (commands, map) = (&mut self.commands, &self.map);
-        let (command, place) = (
-            &commands.entries[entry].command,
-            &commands.entries[entry].place,
-        );
-        let seconds = (commands.planned_end.saturating_sub(now) + OVERTIME).as_secs_f64();
+    fn spawn_command(
+        &mut self,
+        entry: usize,
+        attempt: &Attempt,
+        nodes: &mut Nodes,
+        journal: &Journal,
+    ) -> Result<Exec, StartError> {
+        let now = monotonic().saturating_sub(journal.origin());
+        let (servers, map) = nodes.all_with_map();
+        let (command, place) = (&self.entries[entry].command, &self.entries[entry].place);
+        let seconds = (self.planned_end.saturating_sub(now) + OVERTIME).as_secs_f64();
         let seconds = seconds.round().to_string();
         let share = ProcessShare {
             process: attempt.turn.map_or(0, |turn| turn.session),
-            concurrency: commands
-                .loads
-                .first()
-                .map_or(1, |load| load.session_count()),
+            concurrency: self.loads.first().map_or(1, |load| load.session_count()),
         };
         let fill = |text: &String| {
             let text = text.replace(SECONDS_PLACEHOLDER, &seconds);
@@ -141,15 +150,15 @@ impl ExternalBackend {
         };
         let args = command.run.in_image().unwrap_or(&command.run.0).iter();
         let mut args = args.map(fill).collect::<Result<Vec<_>, _>>()?;
-        let is_own_host = commands.hosts.iter().any(|host| host.name == place.host);
+        let is_own_host = self.hosts.iter().any(|host| host.name == place.host);
         if let Some(program) = args.first_mut().filter(|_| is_own_host) {
             *program = map.description.program(program);
         }
         let run = Command(args.iter().map(|arg| escape_braces(arg)).collect());
         let key = (place.host.clone(), place.is_in_image);
-        let sdk_env = commands.sdk_env.entry(key).or_insert_with(|| {
+        let sdk_env = self.sdk_env.entry(key).or_insert_with(|| {
             let mut env = Vec::new();
-            assertions::assign_file(&mut env, &place.host, place.is_in_image, map);
+            assertion_files::assign_file(&mut env, &place.host, place.is_in_image, map);
             env
         });
         let mut env: Vec<(OsString, OsString)> = sdk_env.clone();
@@ -163,12 +172,7 @@ impl ExternalBackend {
             role if role.is_driver() => NO_TIMEOUT,
             _ => SINGLE_TIMEOUT,
         });
-        let sidecars = self.sidecars.iter_mut().map(|sidecar| &mut sidecar.server);
-        let mut hosts = commands
-            .hosts
-            .iter_mut()
-            .chain(&mut self.servers)
-            .chain(sidecars);
+        let mut hosts = self.hosts.iter_mut().chain(servers);
         let lacks_host = || StartError::Description(format!("there is no node {}", place.host));
         let host = (hosts.find(|host| host.name == place.host)).ok_or_else(lacks_host)?;
         let program = host.program(&run, place.is_in_image.then_some(&run.0), map)?;
@@ -186,37 +190,36 @@ impl ExternalBackend {
     }
 
     /// Ends the executions that have exited, are to be cut short, or have lost their node.
-    pub(super) fn collect_executions(&mut self) {
-        (self.commands.hosts.iter_mut()).for_each(|host| host.sandbox.collect_ends());
+    pub(super) fn collect_executions(&mut self, nodes: &mut Nodes, journal: &mut Journal) {
+        (self.hosts.iter_mut()).for_each(|host| host.sandbox.collect_ends());
         let mut index = 0;
-        while index < self.commands.running.len() {
-            match self.poll_execution(index) {
+        while index < self.running.len() {
+            match self.poll_execution(index, nodes) {
                 None => index += 1,
                 Some(ending) => {
-                    let entry = self.commands.running[index].entry;
-                    self.sample_answers_around(entry);
-                    let ended = self.commands.running.remove(index);
+                    let entry = self.running[index].entry;
+                    self.sample_answers_around(entry, nodes, journal);
+                    let ended = self.running.remove(index);
                     let output = ended.exec.output().join("\n");
-                    self.end_execution(entry, ended.attempt, ended.began, ending, &output);
+                    self.end_execution(
+                        entry,
+                        ended.attempt,
+                        ended.began,
+                        ending,
+                        &output,
+                        nodes,
+                        journal,
+                    );
                 }
             }
         }
     }
 
-    fn poll_execution(&mut self, index: usize) -> Option<Ending> {
-        let entry = self.commands.running[index].entry;
-        let is_host_up = self.is_host_up(&self.commands.entries[entry].place.host);
-        let commands = &mut self.commands;
-        let (execution, name) = (
-            &mut commands.running[index],
-            &commands.entries[entry].place.host,
-        );
-        let sidecars = self.sidecars.iter_mut().map(|sidecar| &mut sidecar.server);
-        let mut hosts = commands
-            .hosts
-            .iter_mut()
-            .chain(&mut self.servers)
-            .chain(sidecars);
+    fn poll_execution(&mut self, index: usize, nodes: &mut Nodes) -> Option<Ending> {
+        let entry = self.running[index].entry;
+        let is_host_up = self.is_host_up(&self.entries[entry].place.host, nodes);
+        let (execution, name) = (&mut self.running[index], &self.entries[entry].place.host);
+        let mut hosts = self.hosts.iter_mut().chain(nodes.all_with_map().0);
         let host = hosts.find(|host| host.name == *name)?;
         if !is_host_up || host.started_at > execution.began {
             // A new host of the node knows nothing of the command, whose PID may be in use again.
@@ -224,7 +227,7 @@ impl ExternalBackend {
         }
         execution.exec.try_wait(&mut host.sandbox);
         // Without a fault, such a signal comes from the kernel or the program, as when memory runs out.
-        let has_met_fault = commands.last_fault >= execution.began;
+        let has_met_fault = self.last_fault >= execution.began;
         Some(match execution.exec.status() {
             Some(ExitStatus::Code(0)) => Ending::Exited(ExitStatus::Code(0)),
             Some(ExitStatus::TimedOut) => Ending::Cut("timed out"),
@@ -251,19 +254,21 @@ impl ExternalBackend {
         began: Duration,
         ending: Ending,
         output: &str,
+        nodes: &Nodes,
+        journal: &mut Journal,
     ) {
         paxosctl_sim::guest::tick();
-        self.report_command(index, true);
+        self.report_command(index, true, journal);
         let is_stopped = matches!(ending, Ending::Stopped);
         let is_cut = is_stopped || matches!(ending, Ending::Cut(_));
-        let failure = self.describe_failure(index, &attempt, began, ending, output);
-        let (now, at_us, origin) = (monotonic(), self.now_us(), self.time_origin());
+        let failure = self.describe_failure(index, &attempt, began, ending, output, nodes, journal);
+        let (now, at_us, origin) = (monotonic(), journal.now_us(), journal.origin());
         let outcome = match &failure {
             None => Outcome::Ok,
             Some(_) if is_cut => Outcome::Unknown,
             Some(_) => Outcome::Fail,
         };
-        self.inbox.extend(attempt.operation.map(|id| {
+        journal.extend(attempt.operation.map(|id| {
             Observation::Return(Return {
                 at_us,
                 id,
@@ -274,14 +279,13 @@ impl ExternalBackend {
                 session: None,
             })
         }));
-        let commands = &mut self.commands;
         if let Some(turn) = attempt.turn {
-            commands.loads[turn.load].end_turn(turn.session, outcome, now);
+            self.loads[turn.load].end_turn(turn.session, outcome, now);
         }
-        let stage = commands.stage;
-        let entry = &mut commands.entries[index];
+        let stage = self.stage;
+        let entry = &mut self.entries[index];
         // Of the many repetitions of a load, only the failures are of interest.
-        if let Some(log) = &commands.log
+        if let Some(log) = &self.log
             && (failure.is_some() || attempt.turn.is_none())
         {
             let status = failure.as_ref().map_or("exit 0", |failure| &failure.status);
@@ -293,18 +297,18 @@ impl ExternalBackend {
         }
         if *entry.role() == CommandRole::Load && !is_stopped {
             let error = failure.as_ref().map(CommandFailure::summary);
-            entry.failure_rate.record(error, commands.last_fault);
+            entry.failure_rate.record(error, self.last_fault);
         }
         // A long load may fail at its very end, as k6 does for a threshold.
-        let is_due_to_end = entry.command.is_timed()
-            && now + STEADY_TIME >= origin + commands.planned_end + OVERTIME;
+        let is_due_to_end =
+            entry.command.is_timed() && now + STEADY_TIME >= origin + self.planned_end + OVERTIME;
         let has_run_through = *entry.role() == CommandRole::LongLoad
             && now >= began + STEADY_TIME
             && (is_stopped || is_due_to_end);
         if *entry.role() == CommandRole::LongLoad {
             entry.tally.has_final_success = failure.is_none() || has_run_through;
         }
-        let summary = &mut commands.summary;
+        let summary = &mut self.summary;
         let is_of_load = !matches!(entry.role(), CommandRole::Setup | CommandRole::Check(_));
         if !summary.is_traffic_observed
             && is_of_load
@@ -336,7 +340,7 @@ impl ExternalBackend {
             summary.has_endless_driver |= is_stopped;
         }
         if is_recorded {
-            self.report_fact(Fact::CommandFailure(failure));
+            journal.report(Fact::CommandFailure(failure));
         }
     }
 
@@ -348,8 +352,10 @@ impl ExternalBackend {
         began: Duration,
         ending: Ending,
         output: &str,
+        nodes: &Nodes,
+        journal: &Journal,
     ) -> Option<CommandFailure> {
-        let command = &self.commands.entries[index].command;
+        let command = &self.entries[index].command;
         // A check may succeed only because a program that it runs has printed nothing.
         let is_vacuous =
             matches!(command.role, CommandRole::Check(_)) && output.lines().any(lacks_program);
@@ -360,7 +366,7 @@ impl ExternalBackend {
         let mut lines = Vec::from_iter(output.lines().filter(|line| !line.trim().is_empty()));
         let hint = match &ending {
             Ending::Exited(status) => {
-                test_fault(command, &self.map.description.here, status, &lines)
+                test_fault(command, &nodes.map().description.here, status, &lines)
             }
             _ => None,
         };
@@ -382,7 +388,7 @@ impl ExternalBackend {
         Some(CommandFailure {
             name: command.name.clone(),
             kind,
-            began_us: micros(began.saturating_sub(self.time_origin())),
+            began_us: micros(began.saturating_sub(journal.origin())),
             status,
             output: last_lines.iter().map(|line| message(line)).collect(),
             failed_tests: reports.map(Reports::failed_tests).unwrap_or_default(),

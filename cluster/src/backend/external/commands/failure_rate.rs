@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use paxosctl_engine::saved::record::{ErrorCount, LastingErrors};
 
-use super::super::closing::error_rate::{CumulativeSum, FIRST_OPERATIONS, LoadErrors, Route};
+use crate::backend::external::closing::{CumulativeSum, FIRST_OPERATIONS, LoadErrors, Route};
 
 /// A command does not say which server it has used.
 const ROUTE: Route = (None, true);

@@ -3,19 +3,16 @@
 use std::os::fd::BorrowedFd;
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::plan::{Plan, TrafficAction};
+use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::{CommandSettings, Mount, MountMode, MountSource, ServerSpec};
 use paxosctl_engine::under_test::NodeChange;
-use paxosctl_engine::workload::Model;
 
-use super::super::ExternalBackend;
-use super::super::server::Server;
-use super::super::start::StartError;
 use super::Commands;
 use crate::backend::common::output_capture::OutputLog;
-
-/// The stem of the hosts' names. No node of a plan can have such a name.
-const HOST_NAME: &str = "paxosctl.commands";
+use crate::backend::external::error::StartError;
+use crate::backend::external::node_map::host_names;
+use crate::backend::external::nodes::Nodes;
+use crate::backend::external::server::Server;
 
 /// The host of a command.
 #[derive(Debug, Clone)]
@@ -23,22 +20,6 @@ pub(super) struct Place {
     /// One of the commands' own hosts, a server or a sidecar.
     pub host: String,
     pub is_in_image: bool,
-}
-
-/// The names of the commands' own hosts: one for each image, and at least one. Without clients, the first is the plan's first load.
-pub fn host_names(plan: &Plan) -> Vec<String> {
-    let description = plan.system.description();
-    let commands = description.map(|description| &description.commands);
-    let Some(commands) = commands.filter(|commands| !commands.is_empty()) else {
-        return Vec::new();
-    };
-    let load = plan.traffic.iter().find_map(|entry| match &entry.what {
-        TrafficAction::Load { name, .. } if plan.workload == Model::Commands => Some(name.as_str()),
-        _ => None,
-    });
-    let others = (1..commands.containers().len()).map(|index| format!("{HOST_NAME}{index}"));
-    let first = load.unwrap_or(HOST_NAME).to_owned();
-    [first].into_iter().chain(others).collect()
 }
 
 impl Commands {
@@ -72,11 +53,9 @@ impl Commands {
     pub fn hosts(&self) -> &[Server] {
         &self.hosts
     }
-}
 
-impl ExternalBackend {
-    pub(super) fn create_command_hosts(&mut self, plan: &Plan) -> Result<(), StartError> {
-        let description = &self.map.description;
+    pub(super) fn create_hosts(&mut self, plan: &Plan, nodes: &Nodes) -> Result<(), StartError> {
+        let description = &nodes.map().description;
         let containers = description.commands.containers();
         for (index, name) in host_names(plan).iter().enumerate() {
             let mut spec = ServerSpec::default();
@@ -90,53 +69,53 @@ impl ExternalBackend {
                 });
                 spec.container.mounts.remove("/");
             }
-            let host = Server::with_spec(name, spec, &self.map, &self.network)?;
-            self.commands.hosts.push(host);
+            let host = Server::with_spec(name, spec, nodes.map(), nodes.network())?;
+            self.hosts.push(host);
         }
-        let path = self.commands.hosts[0].output_log("", &self.map);
+        let path = self.hosts[0].output_log("", nodes.map());
         let log = OutputLog::open(&path).map_err(|error| StartError::File(path, error))?;
-        self.commands.log = Some(log);
+        self.log = Some(log);
         Ok(())
     }
 
-    pub(super) fn place_of(&self, settings: &CommandSettings) -> Place {
+    pub(super) fn place_of(&self, settings: &CommandSettings, nodes: &Nodes) -> Place {
         if let Some(node) = &settings.node {
-            let spec = self.map.description.server_spec(node);
+            let spec = nodes.map().description.server_spec(node);
             return Place {
                 host: node.clone(),
                 is_in_image: spec.container.image.is_some(),
             };
         }
-        let containers = self.map.description.commands.containers();
+        let containers = nodes.map().description.commands.containers();
         let index = containers
             .iter()
             .position(|own| **own == settings.container);
         Place {
-            host: self.commands.hosts[index.unwrap_or(0)].name.clone(),
+            host: self.hosts[index.unwrap_or(0)].name.clone(),
             is_in_image: index.is_some(),
         }
     }
 
     /// Whether commands can run in this host now. A fault that ends a node also ends the commands in it.
-    pub(super) fn is_host_up(&self, name: &str) -> bool {
-        if let Some(index) = self.commands.hosts.iter().position(|own| own.name == name) {
-            return index > 0 || !self.commands.is_down;
+    pub(super) fn is_host_up(&self, name: &str, nodes: &Nodes) -> bool {
+        if let Some(index) = self.hosts.iter().position(|own| own.name == name) {
+            return index > 0 || !self.is_down;
         }
-        let mut sidecars = self.sidecars.iter();
-        self.nodes()
+        let mut sidecars = nodes.sidecars().iter();
+        nodes
+            .all()
             .any(|node| node.name == name && node.is_fully_up())
             || sidecars.any(|sidecar| sidecar.server.name == name && sidecar.is_done())
     }
 
     /// The descriptors that become readable when a command exits, except those of the servers.
-    pub(in super::super) fn command_fds(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
-        let commands = &self.commands;
-        let sidecars = self.sidecars.iter().map(|sidecar| &sidecar.server);
+    pub fn fds<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = BorrowedFd<'a>> {
+        let sidecars = nodes.sidecars().iter().map(|sidecar| &sidecar.server);
         let is_used = |host: &&Server| {
-            let mut running = commands.running.iter();
-            running.any(|own| commands.entries[own.entry].place.host == host.name)
+            let mut running = self.running.iter();
+            running.any(|own| self.entries[own.entry].place.host == host.name)
         };
-        let hosts = commands.hosts.iter().chain(sidecars).filter(is_used);
+        let hosts = self.hosts.iter().chain(sidecars).filter(is_used);
         hosts.filter_map(|host| host.sandbox.fd())
     }
 }

@@ -12,9 +12,10 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-use super::super::{ExternalBackend, POLL_INTERVAL};
 use super::Commands;
 use super::execution::{Attempt, NO_TIMEOUT};
+use crate::backend::external::journal::{Journal, POLL_INTERVAL};
+use crate::backend::external::nodes::Nodes;
 use crate::clock::monotonic;
 
 /// A session's pause after a failure. A command that fails at once would otherwise take the processors from the recovery.
@@ -105,21 +106,21 @@ impl Commands {
     fn has_load_ended(&self) -> bool {
         self.loads.iter().all(|load| load.is_done)
     }
-}
 
-impl ExternalBackend {
     /// Begins a load of the plan. Returns whether the commands take the place of its clients.
-    pub(in super::super) fn start_command_load(&mut self, name: &str, load: &Load) -> bool {
-        if self
-            .commands
-            .select(|role| *role != CommandRole::Setup)
-            .is_empty()
-        {
+    pub fn start_load(
+        &mut self,
+        name: &str,
+        load: &Load,
+        nodes: &Nodes,
+        journal: &Journal,
+    ) -> bool {
+        if self.select(|role| *role != CommandRole::Setup).is_empty() {
             return false;
         }
         // The traffic of the setup is not the load's.
-        self.sample_answers();
-        self.commands.loads.push(PacedLoad {
+        self.sample_answers(nodes, journal);
+        self.loads.push(PacedLoad {
             name: name.to_owned(),
             pace: load.pace(),
             pacer: Pacer::new(load.pace(), monotonic()),
@@ -128,17 +129,16 @@ impl ExternalBackend {
             sessions: vec![Session::default(); load.clients as usize],
             is_done: false,
         });
-        self.commands.records_operations
+        self.records_operations
     }
 
     /// Ends a load at once, and cuts its executions short.
-    pub(in super::super) fn end_command_load(&mut self, name: &str) {
-        let commands = &mut self.commands;
-        let Some(index) = commands.loads.iter().position(|load| load.name == name) else {
+    pub fn end_load(&mut self, name: &str, nodes: &mut Nodes, journal: &mut Journal) {
+        let Some(index) = self.loads.iter().position(|load| load.name == name) else {
             return;
         };
-        commands.loads[index].is_done = true;
-        for execution in &mut commands.running {
+        self.loads[index].is_done = true;
+        for execution in &mut self.running {
             if execution
                 .attempt
                 .turn
@@ -147,18 +147,17 @@ impl ExternalBackend {
                 execution.cut_at = Some(Duration::ZERO);
             }
         }
-        self.collect_executions();
+        self.collect_executions(nodes, journal);
     }
 
-    pub(super) fn advance_load(&mut self) {
+    pub(super) fn advance_load(&mut self, nodes: &mut Nodes, journal: &mut Journal) {
         let now = monotonic();
-        if now >= self.commands.answers.sampled_at + POLL_INTERVAL {
-            self.sample_answers();
+        if now >= self.answers.sampled_at + POLL_INTERVAL {
+            self.sample_answers(nodes, journal);
         }
-        (0..self.commands.loads.len()).for_each(|load| self.advance_sessions(load, now));
-        let commands = &self.commands;
-        let stage = commands.stage.map(|(stage, _)| stage);
-        let summary = &commands.summary;
+        (0..self.loads.len()).for_each(|load| self.advance_sessions(load, now, nodes, journal));
+        let stage = self.stage.map(|(stage, _)| stage);
+        let summary = &self.summary;
         // The traffic of a check would hide the load's first answer.
         let may_check = summary.answered_us.is_some()
             || !summary.is_traffic_observed
@@ -167,80 +166,84 @@ impl ExternalBackend {
             CommandRole::LongLoad => stage <= Some(CommandStage::Recovery),
             role => role.is_continuous() && stage.is_none() && may_check,
         };
-        for index in commands.select(is_due) {
-            let entry = &self.commands.entries[index];
+        for index in self.select(is_due) {
+            let entry = &self.entries[index];
             let is_first = entry.tally.successes + entry.tally.failures == 0;
             let has_rested = is_first || now >= entry.ended_at + REPEAT_DELAY;
-            if has_rested && self.may_restart(index) && self.is_idle(index) {
-                self.launch_command(index, Attempt::default());
+            if has_rested && self.may_restart(index) && self.is_idle(index, nodes) {
+                self.launch(index, Attempt::default(), nodes, journal);
             }
         }
     }
 
     /// Whether a long load or a continuous check is to run again.
     pub(super) fn may_restart(&self, index: usize) -> bool {
-        let (commands, entry) = (&self.commands, &self.commands.entries[index]);
+        let entry = &self.entries[index];
         let has_served = entry.tally.has_final_success
-            && (commands.answers.last > Some(commands.last_fault)
-                || !commands.summary.is_traffic_observed);
+            && (self.answers.last > Some(self.last_fault) || !self.summary.is_traffic_observed);
         !entry.is_done && !has_served
     }
 
     /// Whether a command is not running, and could.
-    pub(super) fn is_idle(&self, index: usize) -> bool {
-        let mut running = self.commands.running.iter();
+    pub(super) fn is_idle(&self, index: usize, nodes: &Nodes) -> bool {
+        let mut running = self.running.iter();
         running.all(|execution| execution.entry != index)
-            && self.is_host_up(&self.commands.entries[index].place.host)
+            && self.is_host_up(&self.entries[index].place.host, nodes)
     }
 
-    fn advance_sessions(&mut self, index: usize, now: Duration) {
-        let load = &mut self.commands.loads[index];
+    fn advance_sessions(
+        &mut self,
+        index: usize,
+        now: Duration,
+        nodes: &mut Nodes,
+        journal: &mut Journal,
+    ) {
+        let load = &mut self.loads[index];
         if load.is_done {
             return;
         }
         if load.pacer.is_over(now) {
-            return self.finish_load(index, now);
+            return self.finish_load(index, now, journal);
         }
         while let Some(session) = load.pacer.next(now, &mut load.rng) {
             load.sessions[session as usize].is_due = true;
         }
         for session in 0..load.session_count() {
-            let state = &self.commands.loads[index].sessions[session as usize];
+            let state = &self.loads[index].sessions[session as usize];
             if !state.is_due || state.is_busy || now < state.rests_until {
                 continue;
             }
-            let Some(entry) = self.choose_command(index, now) else {
+            let Some(entry) = self.choose_command(index, now, nodes) else {
                 return;
             };
-            let load = &mut self.commands.loads[index];
+            let load = &mut self.loads[index];
             let state = &mut load.sessions[session as usize];
             (state.is_due, state.is_busy) = (false, true);
             let process = *state
                 .process
-                .get_or_insert_with(|| self.numbers.next_process());
+                .get_or_insert_with(|| journal.ids().next_process());
             let attempt = Attempt {
                 turn: Some(Turn {
                     load: index,
                     session,
                 }),
-                operation: self.invoke_command(entry, index, process),
+                operation: self.invoke_command(entry, index, process, journal),
                 ..Attempt::default()
             };
-            self.launch_command(entry, attempt);
+            self.launch(entry, attempt, nodes, journal);
         }
     }
 
-    fn finish_load(&mut self, index: usize, now: Duration) {
-        let commands = &mut self.commands;
-        commands.loads[index].is_done = true;
-        if commands.records_operations {
-            let name = commands.loads[index].name.clone();
-            self.inbox.push(Observation::LoadDone { name });
+    fn finish_load(&mut self, index: usize, now: Duration, journal: &mut Journal) {
+        self.loads[index].is_done = true;
+        if self.records_operations {
+            let name = self.loads[index].name.clone();
+            journal.push(Observation::LoadDone { name });
         }
-        let has = |role| !commands.select(|own| *own == role).is_empty();
+        let has = |role| !self.select(|own| *own == role).is_empty();
         let needs_results = has(CommandRole::Finally) || has(CommandRole::SingletonDriver);
-        if commands.has_load_ended() && has(CommandRole::Eventually) && !needs_results {
-            let running = commands.running.iter_mut();
+        if self.has_load_ended() && has(CommandRole::Eventually) && !needs_results {
+            let running = self.running.iter_mut();
             for driver in running.filter(|execution| execution.attempt.turn.is_some()) {
                 driver.cut_at = Some(now + GRACE);
             }
@@ -248,34 +251,32 @@ impl ExternalBackend {
     }
 
     /// The command for a free session, if one may start now. A serial driver waits until the others have ended.
-    fn choose_command(&mut self, load: usize, now: Duration) -> Option<usize> {
+    fn choose_command(&mut self, load: usize, now: Duration, nodes: &Nodes) -> Option<usize> {
         use CommandRole::{Load, ParallelDriver, SerialDriver, SingletonDriver};
-        let commands = &self.commands;
-        if commands.is_running(|role| matches!(role, SerialDriver | SingletonDriver)) {
-            self.commands.serial_due = now + PARALLEL_PERIOD;
+        if self.is_running(|role| matches!(role, SerialDriver | SingletonDriver)) {
+            self.serial_due = now + PARALLEL_PERIOD;
             return None;
         }
-        let has_parallel = !commands.select(|role| *role == ParallelDriver).is_empty();
-        let mut candidates = commands.select(|role| match role {
-            SerialDriver => !has_parallel || now >= commands.serial_due,
+        let has_parallel = !self.select(|role| *role == ParallelDriver).is_empty();
+        let mut candidates = self.select(|role| match role {
+            SerialDriver => !has_parallel || now >= self.serial_due,
             role => matches!(role, Load | ParallelDriver | SingletonDriver),
         });
         candidates.retain(|&index| {
-            let entry = &commands.entries[index];
+            let entry = &self.entries[index];
             let has_run = entry.tally.successes + entry.tally.failures > 0;
-            !(*entry.role() == SingletonDriver && has_run) && self.is_host_up(&entry.place.host)
+            !(*entry.role() == SingletonDriver && has_run)
+                && self.is_host_up(&entry.place.host, nodes)
         });
-        let commands = &mut self.commands;
-        let chosen = commands
+        let chosen = self
             .next_serial
             .take()
             .filter(|serial| candidates.contains(serial));
-        let chosen =
-            chosen.or_else(|| candidates.choose(&mut commands.loads[load].rng).copied())?;
-        if *commands.entries[chosen].role() == SerialDriver {
-            commands.serial_due = now + PARALLEL_PERIOD;
-            if commands.is_running(CommandRole::is_driver) {
-                (commands.next_serial, commands.serial_due) = (Some(chosen), now);
+        let chosen = chosen.or_else(|| candidates.choose(&mut self.loads[load].rng).copied())?;
+        if *self.entries[chosen].role() == SerialDriver {
+            self.serial_due = now + PARALLEL_PERIOD;
+            if self.is_running(CommandRole::is_driver) {
+                (self.next_serial, self.serial_due) = (Some(chosen), now);
                 return None;
             }
         }
@@ -288,19 +289,20 @@ impl ExternalBackend {
         entry: usize,
         load: usize,
         process: u64,
+        journal: &mut Journal,
     ) -> Option<u64> {
-        if !self.commands.records_operations || self.commands.loads[load].is_resumed {
+        if !self.records_operations || self.loads[load].is_resumed {
             return None;
         }
-        let id = self.numbers.next_id();
-        self.inbox.push(Observation::Call(Call {
-            at_us: self.now_us(),
+        let id = journal.ids().next_id();
+        journal.push(Observation::Call(Call {
+            at_us: journal.now_us(),
             id,
-            client: self.commands.loads[load].name.clone(),
+            client: self.loads[load].name.clone(),
             process,
             operation: Operation {
                 function: OpKind::Run,
-                key: Some(self.commands.entries[entry].command.name.clone().into()),
+                key: Some(self.entries[entry].command.name.clone().into()),
                 value: None,
             },
         }));
@@ -308,30 +310,30 @@ impl ExternalBackend {
     }
 
     /// Takes a sample right before a command starts or ends, if that changes whose traffic it is.
-    pub(super) fn sample_answers_around(&mut self, entry: usize) {
-        let role = self.commands.entries[entry].role();
+    pub(super) fn sample_answers_around(&mut self, entry: usize, nodes: &Nodes, journal: &Journal) {
+        let role = self.entries[entry].role();
         if *role != CommandRole::Load && !role.is_driver() {
-            self.sample_answers();
+            self.sample_answers(nodes, journal);
         }
     }
 
     /// Credits the traffic since the last sample to the load. Checks share its host, so a period with a check does not count.
-    pub(super) fn sample_answers(&mut self) {
-        let (now, at_us, commands) = (monotonic(), self.now_us(), &mut self.commands);
-        if !commands.summary.is_traffic_observed {
+    fn sample_answers(&mut self, nodes: &Nodes, journal: &Journal) {
+        let (now, at_us) = (monotonic(), journal.now_us());
+        if !self.summary.is_traffic_observed {
             return;
         }
-        commands.answers.sampled_at = now;
-        let (has_sent, has_received) = take_payload(&self.network);
+        self.answers.sampled_at = now;
+        let (has_sent, has_received) = take_payload(nodes.network());
         let is_check = |role: &CommandRole| matches!(role, CommandRole::Check(_));
-        if commands.loads.is_empty() || commands.is_running(is_check) {
+        if self.loads.is_empty() || self.is_running(is_check) {
             return;
         }
-        commands.summary.has_reached_system |= has_sent || has_received;
+        self.summary.has_reached_system |= has_sent || has_received;
         let is_long = |role: &CommandRole| *role == CommandRole::LongLoad;
-        if has_received && (commands.is_running(is_long) || commands.select(is_long).is_empty()) {
-            commands.answers.last = Some(now);
-            commands.summary.answered_us.get_or_insert((at_us, at_us)).1 = at_us;
+        if has_received && (self.is_running(is_long) || self.select(is_long).is_empty()) {
+            self.answers.last = Some(now);
+            self.summary.answered_us.get_or_insert((at_us, at_us)).1 = at_us;
         }
     }
 }

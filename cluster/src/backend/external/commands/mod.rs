@@ -3,12 +3,12 @@
 //! Every command is an [`Entry`], and every execution is begun and ended in `execution`. `load` decides what runs during
 //! the faults, and `stages` what runs before and after them. docs/commands.md gives the rules.
 
-pub(super) mod antithesis;
 mod execution;
 mod failure_rate;
 mod hosts;
 mod junit;
 mod load;
+mod quiet_requests;
 mod stages;
 mod templates;
 mod test_fault;
@@ -23,20 +23,23 @@ use paxosctl_engine::saved::record::{CommandSummary, CommandTally};
 use paxosctl_engine::schedule;
 use paxosctl_engine::system::{CommandRole, TestCommand};
 use paxosctl_engine::under_test::CommandStage;
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::ModelExt;
 use paxosctl_hosts::internal::observe_payload;
 
-use super::ExternalBackend;
+use super::error::StartError;
+use super::faults::Faults;
+use super::journal::Journal;
+use super::node_map::antithesis;
+use super::nodes::Nodes;
 use super::server::Server;
-use super::start::StartError;
 use crate::backend::common::output_capture::OutputLog;
 use crate::backend::common::programs::is_program;
 use crate::process::trial;
 use execution::Execution;
 use failure_rate::FailureRate;
 use hosts::Place;
-pub(super) use hosts::host_names;
 use load::{Answers, PacedLoad};
+use quiet_requests::QuietRequests;
 
 #[derive(Debug, Default)]
 pub(super) struct Commands {
@@ -59,7 +62,7 @@ pub(super) struct Commands {
     next_serial: Option<usize>,
     serial_due: Duration,
     answers: Answers,
-    quiet_requests: antithesis::QuietRequests,
+    quiet_requests: QuietRequests,
     /// The variables of Antithesis's SDKs, by host and by whether they are for its image. All of a host's commands append to one file.
     sdk_env: BTreeMap<(String, bool), Vec<(OsString, OsString)>>,
     log: Option<Arc<OutputLog>>,
@@ -119,36 +122,35 @@ impl Commands {
             })
         })
     }
-}
 
-impl ExternalBackend {
     /// Chooses the commands of this run, and creates their hosts. Call it before the servers start.
     ///
     /// # Errors
     /// A host cannot be created, or a command cannot start.
-    pub(super) fn prepare_commands(&mut self, plan: &Plan, seed: u64) -> Result<(), StartError> {
-        let described = self.map.description.commands.clone();
+    pub fn prepare(&mut self, plan: &Plan, seed: u64, nodes: &mut Nodes) -> Result<(), StartError> {
+        let described = nodes.map().description.commands.clone();
         if described.is_empty() {
             return Ok(());
         }
-        self.create_command_hosts(plan)?;
+        self.create_hosts(plan, nodes)?;
         let mut traffic = plan.traffic.iter();
         // Checks may need what the load writes down.
         let is_tested = traffic.any(|entry| matches!(entry.what, TrafficAction::Load { .. }))
             || (!plan.traffic.is_empty() && !described.has_load());
         let named = described.named.into_iter();
         let named = named.filter(|command| is_tested || command.role == CommandRole::Setup);
-        let mut placed = Vec::from_iter(named.map(|own| (self.place_of(&own.settings), own)));
+        let mut placed =
+            Vec::from_iter(named.map(|own| (self.place_of(&own.settings, nodes), own)));
         if let Some(templates) = &described.templates {
-            antithesis::install(&self.map)?;
-            let of_template = self.choose_template(templates, seed)?;
+            antithesis::install(nodes.map())?;
+            let of_template = self.choose_template(templates, seed, nodes)?;
             if is_tested {
                 placed.extend(of_template);
             }
         }
         for (place, command) in placed {
-            self.check_program(&command, &place)?;
-            self.commands.entries.push(Entry {
+            check_program(&command, &place, nodes)?;
+            self.entries.push(Entry {
                 tally: CommandTally {
                     name: command.name.clone(),
                     role: command.role.clone(),
@@ -168,39 +170,19 @@ impl ExternalBackend {
                 last_success: None,
             });
         }
-        self.commands.records_operations = plan.workload == Model::Commands;
-        self.commands.planned_end = schedule::timeline(plan).ends_at;
-        self.observe_load_hosts();
+        self.records_operations = plan.workload.spec().runs_commands;
+        self.planned_end = schedule::timeline(plan).ends_at;
+        self.observe_load_hosts(nodes);
         Ok(())
     }
 
-    /// Refuses a file of this machine that cannot be executed, before the run spends its time.
-    fn check_program(&self, command: &TestCommand, place: &Place) -> Result<(), StartError> {
-        let program = command.run.0.first().map_or("", String::as_str);
-        let file = self
-            .map
-            .description
-            .program(program.trim_start_matches("{here}/"));
-        let is_file = program.contains('/') && !file.contains('{') && !place.is_in_image;
-        if !is_file || is_program(&self.map.description.here.join(&file)) {
-            return Ok(());
-        }
-        Err(StartError::Description(format!(
-            "the command {} cannot start, which is a fault of the test, not of the system: {file} is missing or not executable",
-            command.name
-        )))
-    }
-
     /// Lets the switch count what the load sends and receives, unless some of it runs inside a node.
-    fn observe_load_hosts(&mut self) {
-        let commands = &mut self.commands;
-        let is_template = commands.summary.template.is_some();
-        let loads = commands.select(|role| role.is_load() || is_template);
-        let hosts = loads
-            .iter()
-            .map(|&index| &commands.entries[index].place.host);
-        let is_server = |host: &String| self.map.is_server(host);
-        let is_sidecar = |host: &String| self.map.description.sidecars.contains_key(host);
+    fn observe_load_hosts(&mut self, nodes: &Nodes) {
+        let is_template = self.summary.template.is_some();
+        let loads = self.select(|role| role.is_load() || is_template);
+        let hosts = loads.iter().map(|&index| &self.entries[index].place.host);
+        let is_server = |host: &String| nodes.map().is_server(host);
+        let is_sidecar = |host: &String| nodes.map().description.sidecars.contains_key(host);
         if loads.is_empty()
             || hosts
                 .clone()
@@ -208,19 +190,37 @@ impl ExternalBackend {
         {
             return;
         }
-        observe_payload(&self.network, hosts.cloned().collect());
-        commands.summary.is_traffic_observed = true;
+        observe_payload(nodes.network(), hosts.cloned().collect());
+        self.summary.is_traffic_observed = true;
     }
 
     /// Collects the executions that have ended, and begins those that are due.
-    pub(super) fn pump_commands(&mut self) {
-        if self.commands.hosts.is_empty() {
+    pub fn pump(&mut self, nodes: &mut Nodes, faults: &Faults, journal: &mut Journal) {
+        if self.hosts.is_empty() {
             return;
         }
-        self.poll_quiet_requests();
-        self.collect_executions();
-        if !self.commands.loads.is_empty() {
-            self.advance_load();
+        self.poll_quiet_requests(nodes, journal);
+        self.collect_executions(nodes, journal);
+        if !self.loads.is_empty() {
+            self.advance_load(nodes, journal);
+            self.note_disk_faults(faults);
         }
     }
+}
+
+/// Refuses a file of this machine that cannot be executed, before the run spends its time.
+fn check_program(command: &TestCommand, place: &Place, nodes: &Nodes) -> Result<(), StartError> {
+    let program = command.run.0.first().map_or("", String::as_str);
+    let file = nodes
+        .map()
+        .description
+        .program(program.trim_start_matches("{here}/"));
+    let is_file = program.contains('/') && !file.contains('{') && !place.is_in_image;
+    if !is_file || is_program(&nodes.map().description.here.join(&file)) {
+        return Ok(());
+    }
+    Err(StartError::Description(format!(
+        "the command {} cannot start, which is a fault of the test, not of the system: {file} is missing or not executable",
+        command.name
+    )))
 }

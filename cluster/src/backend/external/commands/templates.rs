@@ -13,9 +13,10 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-use super::super::ExternalBackend;
-use super::super::start::StartError;
+use super::Commands;
 use super::hosts::Place;
+use crate::backend::external::error::StartError;
+use crate::backend::external::nodes::Nodes;
 
 /// The directory of the templates in an image.
 const TEST_DIR: &str = "/opt/antithesis/test/v1";
@@ -69,21 +70,21 @@ fn find(
     }
 }
 
-impl ExternalBackend {
-    fn find_templates(&self, templates: &Templates) -> Found {
-        let (mut found, mut place) = (Found::new(), self.place_of(&templates.settings));
+impl Commands {
+    fn find_templates(&self, templates: &Templates, nodes: &Nodes) -> Found {
+        let (mut found, mut place) = (Found::new(), self.place_of(&templates.settings, nodes));
         if let Some(dir) = &templates.dir {
             let list = |dir: &Path| {
                 let entries = fs::read_dir(dir).into_iter().flatten().flatten();
                 Vec::from_iter(entries.filter_map(|entry| entry.file_name().into_string().ok()))
             };
             place.is_in_image = false;
-            let dir = PathBuf::from_iter(self.map.description.here.join(dir).components());
+            let dir = PathBuf::from_iter(nodes.map().description.here.join(dir).components());
             find(&dir, (&place, templates), &list, &mut found);
             return found;
         }
         let is_anywhere = !place.is_in_image;
-        for node in self.nodes().chain(self.commands.hosts()) {
+        for node in nodes.all().chain(self.hosts()) {
             if let Some(rootfs) = &node.rootfs
                 && (is_anywhere || node.name == place.host)
             {
@@ -106,12 +107,17 @@ impl ExternalBackend {
         &mut self,
         templates: &Templates,
         seed: u64,
+        nodes: &mut Nodes,
     ) -> Result<Vec<(Place, TestCommand)>, StartError> {
-        let mut found = self.find_templates(templates);
+        let mut found = self.find_templates(templates, nodes);
         // Such a container only waits for its commands, and opens no port.
         for (place, _) in found.values().flatten() {
-            (self.sidecar(&place.host).into_iter()).for_each(|sidecar| sidecar.expect_to_stay());
-            let server = self.servers.iter_mut().find(|own| own.name == place.host);
+            (nodes.sidecar_mut(&place.host).into_iter())
+                .for_each(|sidecar| sidecar.expect_to_stay());
+            let server = nodes
+                .servers_mut()
+                .iter_mut()
+                .find(|own| own.name == place.host);
             if let Some(server) = server.filter(|_| templates.awaits_signal) {
                 (server.spec.ready).retain(|probe| *probe != ReadinessProbe::Listens);
             }
@@ -149,7 +155,7 @@ impl ExternalBackend {
         ] {
             chosen.extend(with(&|own| *own == role));
         }
-        self.commands.summary.template = Some(name.clone());
+        self.summary.template = Some(name.clone());
         Ok(chosen.into_iter().cloned().collect())
     }
 }

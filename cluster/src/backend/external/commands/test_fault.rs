@@ -70,7 +70,7 @@ fn lacks_file(line: &str, file: &str) -> bool {
 }
 
 /// Whether a shell says that it did not find a program, as it does in a pipeline without exiting with 127.
-pub(super) fn lacks_program(line: &str) -> bool {
+pub fn lacks_program(line: &str) -> bool {
     let is_number = |place: &str| place.trim_start_matches("line ").parse::<u32>().is_ok();
     match Vec::from_iter(line.split(": "))[..] {
         [_, place, _, "not found" | "command not found"] => is_number(place),

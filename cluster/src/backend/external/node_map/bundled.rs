@@ -1,8 +1,7 @@
 //! Writes the bundled files into the run's directory, to which every sandbox links.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::{BuiltIn, Description};

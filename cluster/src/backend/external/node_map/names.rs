@@ -3,10 +3,15 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
+use paxosctl_engine::plan::{Plan, TrafficAction};
 use paxosctl_engine::system::{Description, Host as Place, ServerSpec};
+use paxosctl_engine::workload::ModelExt;
 use paxosctl_hosts::internal::{Directory, LookupFault};
 
 use super::{NodeMap, OBSERVER, OPERATOR, PROBER, READER};
+
+/// The stem of the hosts' names. No node of a plan can have such a name.
+const HOST_NAME: &str = "paxosctl.commands";
 
 /// `HOSTNAME.DOMAINNAME`, and `NAME.NETWORK` for each of a node's `names` and networks, as in Docker's DNS.
 fn qualified_names(node: &str, names: &[String], spec: &ServerSpec) -> Vec<String> {
@@ -37,7 +42,7 @@ pub(super) fn aliases_of(description: &Description, node: &str) -> Vec<String> {
 }
 
 impl NodeMap {
-    pub(in crate::backend::external) fn address(&self, node: &str) -> Option<Ipv4Addr> {
+    pub fn address(&self, node: &str) -> Option<Ipv4Addr> {
         self.node(node)?.ip.parse().ok()
     }
 
@@ -61,12 +66,38 @@ impl NodeMap {
     }
 
     /// The name server's records. Faults spare the hosts from which paxosctl observes the system.
-    pub(in crate::backend::external) fn directory(&self, faults: Vec<LookupFault>) -> Directory {
+    pub fn directory(&self, faults: Vec<LookupFault>) -> Directory {
         let own = [READER, OBSERVER, PROBER, OPERATOR, &self.probe];
         Directory {
             names: self.names().unwrap_or_default(),
             faults,
             spared: own.map(str::to_owned).into(),
         }
+    }
+}
+
+/// The names of the commands' own hosts: one for each image, and at least one. Without clients, the first is the plan's first load.
+pub fn host_names(plan: &Plan) -> Vec<String> {
+    let description = plan.system.description();
+    let commands = description.map(|description| &description.commands);
+    let Some(commands) = commands.filter(|commands| !commands.is_empty()) else {
+        return Vec::new();
+    };
+    let load = plan.traffic.iter().find_map(|entry| match &entry.what {
+        TrafficAction::Load { name, .. } if plan.workload.spec().runs_commands => {
+            Some(name.as_str())
+        }
+        _ => None,
+    });
+    let others = (1..commands.containers().len()).map(|index| format!("{HOST_NAME}{index}"));
+    let first = load.unwrap_or(HOST_NAME).to_owned();
+    [first].into_iter().chain(others).collect()
+}
+
+/// Splits a name such as `s1/redis` into node and process.
+pub fn split_name(node: &str) -> (&str, Option<&str>) {
+    match node.split_once('/') {
+        Some((node, process)) => (node, Some(process)),
+        None => (node, None),
     }
 }

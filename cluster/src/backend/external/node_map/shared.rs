@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use paxosctl_engine::system::SHARED_DIR;
 use paxosctl_hosts::{Access, HostSpec, Mount, RootFs};
 
-use super::super::start::StartError;
 use super::NodeMap;
+use crate::backend::external::error::StartError;
 use crate::private_fs;
 
 /// Name of the directory's parent, beside the nodes' directories. With the layout of a node, the files are searched for

@@ -1,18 +1,23 @@
 //! Collects the exits of a server's processes.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
-use super::super::events::FATAL_PANIC_DELAY;
 use paxosctl_engine::under_test::{CRASH_MARKERS, ExitStatus, ExpectedExit};
 use paxosctl_hosts::ChildCrash;
+use serde::{Deserialize, Serialize};
 
-use super::{NodeMap, Server, ServerProcess};
+use super::{Server, ServerProcess};
 use crate::backend::common::output_capture::last_lines_from;
+use crate::backend::external::node_map::NodeMap;
 use crate::clock::monotonic;
 use crate::redact::mask_except;
 
 /// Lines of output kept from a process that exited.
 const LAST_LINES: usize = 60;
+
+/// A panic that its process outlives by less than this is the cause of the exit, and is judged with it.
+pub const FATAL_PANIC_DELAY: Duration = Duration::from_secs(2);
 
 /// An exit that was not requested.
 #[derive(Debug)]
@@ -105,6 +110,38 @@ impl Server {
         unexpected
     }
 
+    /// The exit status, once all processes of the host, or the named one, have exited.
+    pub fn exit_status(&mut self, process: Option<&str>) -> Option<ExitStatus> {
+        let statuses: Option<Vec<ExitStatus>> = (self.programs.iter())
+            .filter(|running| running.matches(process))
+            .map(|running| running.ended.clone())
+            .collect();
+        let statuses = statuses?;
+        if process.is_none() && self.has_remains() {
+            return None;
+        }
+        Some(
+            statuses
+                .into_iter()
+                .next()
+                .unwrap_or(ExitStatus::DaemonGone),
+        )
+    }
+
+    /// Status of the server's processes, in start order.
+    pub fn processes(&self) -> Vec<ProcessStatus> {
+        let running = self.programs.iter();
+        running
+            .map(|running| ProcessStatus {
+                name: self.node_name(&running.name),
+                // For a daemon, only its launcher's PID is known.
+                pid: (!running.is_daemon).then_some(running.pid.as_raw() as u32),
+                is_paused: running.is_paused,
+                ended: running.ended.as_ref().map(ExitStatus::to_string),
+            })
+            .collect()
+    }
+
     fn take_orphan_crash(&mut self) -> Option<ExitStatus> {
         self.orphan_crash
             .take()
@@ -113,7 +150,7 @@ impl Server {
     }
 
     /// Whether a process is left, or the next [`Server::pump`] has yet to record the crash of one.
-    pub(super) fn has_remains(&mut self) -> bool {
+    fn has_remains(&mut self) -> bool {
         let is_empty = self.sandbox.host.alive().is_empty();
         self.sandbox.collect_ends();
         self.orphan_crash = self.orphan_crash.or(self.sandbox.host.take_orphan_crash());
@@ -162,10 +199,24 @@ impl Server {
         }
     }
 
-    pub(super) fn node_name(&self, process: &str) -> String {
+    fn node_name(&self, process: &str) -> String {
         match process {
             "" => self.name.clone(),
             process => format!("{}/{process}", self.name),
         }
     }
+}
+
+/// Current status of one of a server's processes.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ProcessStatus {
+    /// `s1`, or `s1/redis` for a server with several processes.
+    pub name: String,
+    /// The PID outside the host. `None` for a daemon.
+    pub pid: Option<u32>,
+    /// Whether it is paused on its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_paused: bool,
+    /// The exit status, such as `exit 1`.
+    pub ended: Option<String>,
 }

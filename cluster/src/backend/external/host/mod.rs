@@ -1,0 +1,7 @@
+//! An isolated host, and the commands that run in it.
+
+mod exec;
+mod sandbox;
+
+pub use exec::{Exec, ExecResult};
+pub use sandbox::{CommandHandle, SMALL_CLUSTER, Sandbox};

@@ -1,0 +1,176 @@
+//! Classifies the exits of the servers' processes, and reports those that nothing explains.
+
+use std::time::Duration;
+
+use paxosctl_engine::name::server_of;
+use paxosctl_engine::saved::record::{Circumstances, ProcessCrash};
+use paxosctl_engine::under_test::{Crash, ExitStatus, Observation};
+
+use super::Lifecycle;
+use crate::backend::external::faults::Faults;
+use crate::backend::external::journal::Journal;
+use crate::backend::external::monitors::Monitors;
+use crate::backend::external::nodes::Nodes;
+use crate::backend::external::server::{Server, UnexpectedExit};
+use crate::clock::monotonic;
+use crate::interrupt::Interrupt;
+use crate::redact::mask;
+
+/// The crashes of child processes that a run records. A server may lose a child with every request.
+const MAX_CHILD_CRASHES: usize = 50;
+
+/// The longest wait for the servers' exits at the end of a run, and the polling interval meanwhile.
+const FINAL_STOP_TIMEOUT: Duration = Duration::from_secs(1);
+const FINAL_STOP_TICK: Duration = Duration::from_millis(5);
+
+impl Lifecycle {
+    pub fn collect_exits(
+        &mut self,
+        nodes: &mut Nodes,
+        faults: &mut Faults,
+        monitors: &mut Monitors,
+        journal: &mut Journal,
+    ) {
+        faults.poll_disks(nodes, monitors, journal);
+        for index in 0..nodes.servers().len() {
+            let (server, map) = nodes.with_map(index);
+            for ended in server.pump(map) {
+                // The disk error that ended the process may have struck since the disks were polled.
+                faults.poll_disks(nodes, monitors, journal);
+                if let Some(fell) = faults.expected_crash(index, &ended, nodes) {
+                    // That covers the server's other processes.
+                    journal.push(fell);
+                    break;
+                }
+                if self
+                    .allowed_exits
+                    .restart_if_allowed(index, &ended, nodes, journal)
+                {
+                    continue;
+                }
+                journal.push(Observation::Died {
+                    last_lines: ended.last_lines,
+                    node: ended.node,
+                    status: ended.status.to_string(),
+                });
+            }
+        }
+        for index in 0..nodes.servers().len() {
+            for exit in std::mem::take(&mut nodes.servers_mut()[index].shutdown_crashes) {
+                let crash = unexcused_crash(index, exit, None, nodes, faults, monitors, journal);
+                journal.circumstances_mut().shutdown_crashes.extend(crash);
+            }
+            let host = &mut nodes.servers_mut()[index].sandbox.host;
+            journal.circumstances_mut().has_unobserved_children |= !host.observes_children();
+            for crash in host.take_child_crashes() {
+                if journal.circumstances_mut().child_crashes.len() < MAX_CHILD_CRASHES
+                    && let Some(exit) = nodes.servers()[index].child_exit(&crash)
+                {
+                    let crash = unexcused_crash(
+                        index,
+                        exit,
+                        Some(mask(&crash.name)),
+                        nodes,
+                        faults,
+                        monitors,
+                        journal,
+                    );
+                    journal.circumstances_mut().child_crashes.extend(crash);
+                }
+            }
+        }
+    }
+
+    /// Stops all servers together, and waits briefly for their exits. Only their crashes enter the run's circumstances.
+    pub fn stop_servers(
+        &mut self,
+        circumstances: &mut Circumstances,
+        nodes: &mut Nodes,
+        faults: &mut Faults,
+        monitors: &mut Monitors,
+        journal: &mut Journal,
+        interrupt: &Interrupt,
+    ) {
+        let (end_us, deadline) = (journal.now_us(), monotonic() + FINAL_STOP_TIMEOUT);
+        let earlier = journal.circumstances_mut().shutdown_crashes.len();
+        let running = nodes.servers().iter().filter(|server| server.is_up(None));
+        let running = Vec::from_iter(running.map(|server| server.name.clone()));
+
+        nodes
+            .servers_mut()
+            .iter_mut()
+            .for_each(|server| server.stop(None));
+        let mut is_over = false;
+        while !is_over {
+            is_over = monotonic() >= deadline
+                || interrupt.is_set()
+                || nodes
+                    .servers_mut()
+                    .iter_mut()
+                    .all(|server| server.exit_status(None).is_some());
+            std::thread::sleep(FINAL_STOP_TICK);
+            self.collect_exits(nodes, faults, monitors, journal);
+        }
+        let mut crashes = journal
+            .circumstances_mut()
+            .shutdown_crashes
+            .split_off(earlier);
+        // No plan has asked a server to survive the loss of a peer, and some abort by design then.
+        let has_left_in_order = |server: &mut Server| {
+            !crashes
+                .iter()
+                .any(|crash| server_of(&crash.node) == server.name)
+                && server.exit_status(None).is_some()
+        };
+        if nodes
+            .servers_mut()
+            .iter_mut()
+            .filter(|server| running.contains(&server.name))
+            .any(has_left_in_order)
+        {
+            crashes.retain(|crash| {
+                ExitStatus::parse(&crash.status).crash(&crash.last_lines) == Some(Crash::Fault)
+            });
+        }
+        circumstances.shutdown_crashes =
+            std::mem::take(&mut journal.circumstances_mut().shutdown_crashes);
+        circumstances.shutdown_crashes.append(&mut crashes);
+        circumstances.child_crashes =
+            std::mem::take(&mut journal.circumstances_mut().child_crashes);
+        for crash in circumstances
+            .shutdown_crashes
+            .iter_mut()
+            .chain(&mut circumstances.child_crashes)
+        {
+            crash.at_us = crash.at_us.min(end_us);
+        }
+    }
+}
+
+/// The record of a crash during a stop or in a child, unless a disk error, `may_exit` or a membership change explains it.
+fn unexcused_crash(
+    index: usize,
+    exit: UnexpectedExit,
+    child: Option<String>,
+    nodes: &mut Nodes,
+    faults: &mut Faults,
+    monitors: &mut Monitors,
+    journal: &mut Journal,
+) -> Option<ProcessCrash> {
+    faults.poll_disks(nodes, monitors, journal);
+    let is_abort = exit.status.crash(&exit.last_lines) == Some(Crash::Abort);
+    let is_absent = nodes.is_absent(&nodes.servers()[index].name);
+    // A stop or a membership change is a likelier cause of a memory error than a fault that has been healed.
+    let may_follow_heal = is_abort || (child.is_some() && !is_absent);
+    let is_excused = exit.is_announced
+        || (is_abort && is_absent)
+        || faults.has_disk_error(&nodes.servers()[index])
+        || (may_follow_heal && faults.is_explained_by_fault(&nodes.servers()[index], &exit));
+    (!is_excused).then(|| ProcessCrash {
+        at_us: journal.now_us(),
+        node: exit.node,
+        child,
+        status: exit.status.to_string(),
+        last_lines: exit.last_lines,
+    })
+}
