@@ -160,6 +160,12 @@ pub(super) struct SourceSpan {
     pub length: usize,
 }
 
+impl SourceSpan {
+    pub fn first_character(self) -> SourceSpan {
+        SourceSpan { length: 1, ..self }
+    }
+}
+
 /// Identifies one of the plan's files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FileId(usize);

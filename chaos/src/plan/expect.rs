@@ -116,13 +116,13 @@ impl Expect {
     }
 
     /// Whether the plan expects or accepts a violation of this check.
-    pub fn accepts(&self, check: &str) -> bool {
+    pub fn accepts(&self, check: impl AsRef<str>) -> bool {
         let mut names = self.violated.iter().flat_map(|one| one.split(Expect::OR));
-        names.any(|name| name == check)
+        names.any(|name| name == check.as_ref())
     }
 
     /// Whether the plan expects violations, but not of this check.
-    pub fn omits(&self, check: &str) -> bool {
+    pub fn omits(&self, check: impl AsRef<str>) -> bool {
         !self.violated.is_empty() && !self.accepts(check)
     }
 }

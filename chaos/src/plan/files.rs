@@ -19,3 +19,8 @@ pub(super) fn read(path: &Path, limit: u64) -> Result<Vec<u8>> {
     }
     Ok(bytes)
 }
+
+/// The directory at which the relative paths in `file` start.
+pub(super) fn dir_of(file: &Path) -> &Path {
+    file.parent().unwrap_or(Path::new(""))
+}

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::check::spec::CheckId;
+
 /// A resource that all processes of a server use together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -35,11 +37,16 @@ impl Resource {
     }
 
     pub(crate) fn check_name(self) -> &'static str {
+        self.check().name()
+    }
+
+    /// The check of this resource's limit.
+    pub(crate) fn check(self) -> CheckId {
         match self {
-            Resource::Memory => "growth-memory",
-            Resource::OpenFiles => "growth-open-files",
-            Resource::Threads => "growth-threads",
-            Resource::Disk => "growth-disk",
+            Resource::Memory => CheckId::GrowthMemory,
+            Resource::OpenFiles => CheckId::GrowthOpenFiles,
+            Resource::Threads => CheckId::GrowthThreads,
+            Resource::Disk => CheckId::GrowthDisk,
         }
     }
 
@@ -67,7 +74,7 @@ impl Growth {
     /// Only the limit that this check tests.
     pub(crate) fn for_check(mut self, check: &str) -> Growth {
         self.limits
-            .retain(|resource, _| resource.check_name() == check);
+            .retain(|resource, _| resource.check().name() == check);
         if self.is_empty() {
             Growth::default()
         } else {

@@ -5,6 +5,10 @@
 //! values and builds the types in this module. All three add their errors to one list, so that all errors are reported
 //! at once.
 //!
+//! System descriptions and Compose files take the same steps, and are lowered in `description` and `compose`. A plan
+//! can hold a description, and a description can import a Compose file; no reader depends on one that uses it. All
+//! three read values through `reader::Reader`, whose only state is the list of errors.
+//!
 //! [`EXAMPLE`], which `paxosctl plan example` prints, shows the format. Selectors, links, groups and partition shapes
 //! are documented in the modules that parse them, and the letters of a mode in [`paxosctl_node::link::Mode`]'s module.
 //! The fault kinds are declared in [`crate::fault`].
@@ -14,7 +18,9 @@ mod ordering;
 
 mod compose;
 mod confusables;
+mod container_values;
 mod delimiters;
+mod description;
 mod disks;
 mod display;
 mod error;
@@ -25,6 +31,7 @@ pub mod expect;
 mod failpoint;
 mod files;
 mod growth;
+mod header;
 mod history_size;
 mod http_matchers;
 mod json;
@@ -39,6 +46,7 @@ mod path_suggestions;
 pub mod probe;
 mod project;
 mod raw;
+mod reader;
 mod regression;
 mod role_selectors;
 mod saved;
@@ -61,6 +69,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub use compose::{ComposeProject, Scaffold, resolve_secret};
+pub use description::add_arguments;
+#[cfg(test)]
+pub(crate) use description::roles_tests;
+use description::standalone_description;
 use error::{Diagnostics, FileId};
 pub use error::{PlanError, PlanErrors, error_message};
 pub use events::{PlanEvents, Requirement};
@@ -70,14 +82,12 @@ pub use growth::{Growth, Resource};
 pub use http_matchers::parse_http_matchers;
 pub use lints::{Lint, lints};
 pub use load::Load;
-pub use lower::add_arguments;
-#[cfg(test)]
-pub(crate) use lower::roles_tests;
 pub use node_names::FaultContext;
 pub use ordering::{depends_on_order, is_foreground_action, unsafe_action};
 pub(crate) use overrides::overrides;
 pub use path_suggestions::nearest;
 pub use project::{Project, is_repository, lint as checkout_lint};
+use reader::Reader;
 pub use regression::Regression;
 pub use saved::{SavedPlanError, upgrade_system};
 pub use shell::{join_words, shell_path, shell_quote, split_words};
@@ -143,7 +153,9 @@ fn read_text(path: &Path, subject: &str) -> Result<String, PlanErrors> {
 /// # Errors
 /// All errors in the plan, at once.
 pub fn parse(path: &Path, text: &str) -> Result<Plan, PlanErrors> {
-    lower::plan(path, text)
+    Reader::parse(path, text, |reader, root| {
+        lower::read_plan(reader, path, text, root)
+    })
 }
 
 /// Loads and validates the system description at `path`.
@@ -159,7 +171,9 @@ pub fn load_description(path: &Path) -> Result<Description, PlanErrors> {
 /// # Errors
 /// All errors in the description, at once.
 pub fn parse_description(path: &Path, text: &str) -> Result<Description, PlanErrors> {
-    lower::description(path, text, false)
+    Reader::parse(path, text, |reader, root| {
+        standalone_description(reader, root, path, false)
+    })
 }
 
 /// Whether the file at `path` is a system description or a Compose file, valid or not, rather than a plan.
@@ -197,13 +211,32 @@ fn describe_compose(
     project.scaffold(name).map(|(scaffold, _)| scaffold)
 }
 
+impl ComposeProject {
+    /// The notes on the Compose project that a plan or a description imports. `path` and `text` are those of the plan
+    /// or the description.
+    pub fn notes(path: &Path, text: &str) -> Vec<String> {
+        let reader = &mut Reader::new(path, text);
+        match yaml::read(text, &mut reader.errors) {
+            Some(root) if raw::is_a_description(&root) || compose::is_importer(&root) => {
+                standalone_description(reader, &root, path, false);
+            }
+            Some(root) => drop(lower::read_plan(reader, path, text, &root)),
+            None => {}
+        }
+        reader.errors.take_notes()
+    }
+}
+
 impl BuiltIn {
     /// Parses the built-in description.
     ///
     /// # Errors
     /// The text is invalid, which a test rules out.
     pub fn description(&self) -> Result<Description, PlanErrors> {
-        lower::description(Path::new(self.name), self.text, true)
+        let path = Path::new(self.name);
+        Reader::parse(path, self.text, |reader, root| {
+            standalone_description(reader, root, path, true)
+        })
     }
 }
 
@@ -240,7 +273,9 @@ pub fn parse_fault_in(
         layout: system.layout(servers),
         context,
     };
-    lower::fault(text, names, system)
+    Reader::parse(Path::new(""), text, |reader, root| {
+        lower::standalone_fault(reader, root, system, names)
+    })
 }
 
 /// A validated plan.

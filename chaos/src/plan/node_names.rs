@@ -3,12 +3,17 @@
 use paxosctl_faults::ServerId;
 
 use super::error::{did_you_mean, suggest_or_list};
+use super::raw::RawEntry;
+use super::reader::Reader;
 use super::shell_quote;
 use super::spanned_str::SpannedStr;
 use super::synonyms::suggest;
 use crate::name::{self, RESERVED, looks_like_server};
 use crate::system::{Layout, ServerNames};
 use crate::units::ParseError;
+
+/// The largest cluster of an external system.
+pub(super) const MAX_SERVERS: u64 = crate::system::MAX_SERVERS as u64;
 
 /// The owner of the nodes that a fault can name, which determines the wording of errors.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -39,6 +44,14 @@ pub(super) struct NodeNames {
 }
 
 impl NodeNames {
+    /// The names s1 to sN, and no others.
+    pub fn of_servers(servers: u16) -> NodeNames {
+        NodeNames {
+            servers,
+            ..NodeNames::default()
+        }
+    }
+
     /// Total number of initial and added servers.
     pub fn all_servers(&self) -> u16 {
         self.servers + self.added
@@ -171,4 +184,19 @@ impl NodeNames {
         };
         ParseError::new(0, length, message, help)
     }
+}
+
+/// Parses the name of one server.
+pub(super) fn read_server(
+    reader: &mut Reader,
+    entry: RawEntry,
+    names: &NodeNames,
+) -> Option<ServerId> {
+    let name = reader.text(entry)?;
+    if let Some(server) = names.server(name) {
+        return Some(server);
+    }
+    let help = format!("{} has {}", names.owner(), names.server_list());
+    reader.error(entry.value.span, format!("unknown server `{name}`"), help);
+    None
 }

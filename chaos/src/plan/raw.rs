@@ -22,6 +22,11 @@ pub(super) struct KeyMap<'a> {
     has_unmatched_key: bool,
 }
 
+/// The entry of a map with this key.
+pub(super) fn entry_of<'a>(map: &'a YamlNode, wanted: &str) -> Option<RawEntry<'a>> {
+    entries(map).find_map(|(key, entry)| (key == wanted).then_some(entry))
+}
+
 impl<'a> KeyMap<'a> {
     /// Reads a map that may have these `keys`, and reports unknown and duplicate keys. `section` names the map in errors:
     /// `a plan`. A `allows_extensions` map may also have any key that begins with `x-`.
@@ -113,6 +118,13 @@ mod system;
 pub(super) struct RawEntry<'a> {
     pub key: &'a YamlNode,
     pub value: &'a YamlNode,
+}
+
+impl<'a> RawEntry<'a> {
+    /// The text of the key.
+    pub fn name(&self) -> &'a str {
+        self.key.text().unwrap_or_default()
+    }
 }
 
 /// The entries of a map; empty for any other node.

@@ -115,12 +115,6 @@ impl OpMix {
         }
     }
 
-    /// The default mix of a set or a log.
-    pub(crate) fn of_collection(model: Model) -> Option<Vec<(OpKind, u32)>> {
-        let spec = model.spec();
-        (spec.readback == Readback::Collection).then(|| spec.default_mix.to_vec())
-    }
-
     /// Whether reads become rarer as the collection grows.
     pub(crate) fn thins_reads(&self, model: Model) -> bool {
         let spec = model.spec();

@@ -7,8 +7,8 @@ use std::rc::Rc;
 use super::limits::Budget;
 use crate::plan::error::FileId;
 use crate::plan::files::absolute;
-use crate::plan::lower::name_from_path;
-use crate::plan::raw::{RawEntry, entries};
+use crate::plan::header::name_from_path;
+use crate::plan::raw::{RawEntry, entries, entry_of};
 use crate::plan::yaml::{Content, YamlNode};
 
 pub(super) const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
@@ -91,10 +91,7 @@ pub(super) struct Service<'a> {
 
 /// Looks up a non-empty entry of a map.
 pub(super) fn entry<'a>(map: &'a YamlNode, name: &str) -> Option<RawEntry<'a>> {
-    let found = entries(map).find(|(key, _)| *key == name);
-    found
-        .map(|(_, raw_entry)| raw_entry)
-        .filter(|raw_entry| raw_entry.value.content != Content::Empty)
+    entry_of(map, name).filter(|entry| entry.value.content != Content::Empty)
 }
 
 /// Follows a path of keys through nested maps.

@@ -5,12 +5,13 @@
 
 use std::cmp::Reverse;
 
-use super::Import;
 use super::file::{ComposeFile, Service, as_list, items, nested, text};
 use super::selection::required;
-use super::{image, scalars, topology};
+use super::topology::{self, named_services};
+use super::{Import, image, read_replicas, scalars};
 use crate::plan::error::SourceSpan;
-use crate::plan::lower::{Lowering, MAX_SERVERS};
+use crate::plan::node_names::MAX_SERVERS;
+use crate::plan::reader::Reader;
 use crate::plan::yaml::YamlNode;
 
 /// Words in the name of a service that is not a server. They are too short to be matched inside other words.
@@ -239,97 +240,93 @@ fn ranked_groups<'a>(candidates: &[Candidate<'a>]) -> Vec<Group<'a>> {
     groups
 }
 
-impl Lowering {
-    /// Whether `group` is a known store, and `best` may be only its clients. The user's own build is taken for the system
-    /// under test unless it refers to the store.
-    fn may_be_store_of<'a>(
-        &mut self,
-        group: &Group<'a>,
-        best: &Group<'a>,
-        import: &Import<'a>,
-    ) -> bool {
-        let is_store = group.is_one_of(STORES) || group.is_one_of(COORDINATORS);
-        if !is_store
-            || best
-                .0
-                .iter()
-                .any(|it| has_part(&it.image, STORES) || has_part(&it.image, COORDINATORS))
-        {
-            return false;
-        }
-        let [stores, users] =
-            [group, best].map(|group| Vec::from_iter(group.0.iter().map(|it| it.service)));
-        let mut awaited = users.iter().flat_map(|user| required(user.config));
-        !users.iter().any(image::has_build)
-            || awaited.any(|name| group.names().contains(&name))
-            || !self.named_services(&users, stores, import).is_empty()
+/// Whether `group` is a known store, and `best` may be only its clients. The user's own build is taken for the system
+/// under test unless it refers to the store.
+fn may_be_store_of<'a>(
+    reader: &mut Reader,
+    group: &Group<'a>,
+    best: &Group<'a>,
+    import: &Import<'a>,
+) -> bool {
+    let is_store = group.is_one_of(STORES) || group.is_one_of(COORDINATORS);
+    if !is_store
+        || best
+            .0
+            .iter()
+            .any(|it| has_part(&it.image, STORES) || has_part(&it.image, COORDINATORS))
+    {
+        return false;
     }
+    let [stores, users] =
+        [group, best].map(|group| Vec::from_iter(group.0.iter().map(|it| it.service)));
+    let mut awaited = users.iter().flat_map(|user| required(user.config));
+    !users.iter().any(image::has_build)
+        || awaited.any(|name| group.names().contains(&name))
+        || !named_services(reader, &users, stores, import).is_empty()
+}
 
-    /// The most likely servers. A note lists the other candidates; errors point to `span`.
-    pub(super) fn guess_servers<'a>(
-        &mut self,
-        import: &Import<'a>,
-        span: SourceSpan,
-    ) -> Option<Vec<&'a str>> {
-        let mut candidates = Vec::new();
-        for service in import.enabled(&[]) {
-            let replicas = self.replicas(service)?;
-            candidates
-                .extend((replicas > 0).then(|| Candidate::new(service, replicas, import.file)));
-        }
-        let (helpers, mut plain): (Vec<_>, Vec<_>) =
-            candidates.into_iter().partition(|it| it.is_helper);
-        let mut helper_groups = Vec::new();
-        match plain.is_empty() {
-            true => plain = helpers,
-            false => helper_groups = ranked_groups(&helpers),
-        }
-        let mut groups = ranked_groups(&plain);
-        if groups.is_empty() {
-            let help = match import.file.profiles().join(", ").as_str() {
-                "" => "define a service with at least one replica".to_owned(),
-                profiles => format!(
-                    "the profiles are {profiles}: enable one with `--profile NAME` or COMPOSE_PROFILES, or name the \
-                     servers with `--services`"
-                ),
-            };
-            self.errors
-                .error_with_help(span, "no service is enabled", help);
-            return None;
-        }
-        let mut best = groups.remove(0);
-        if import.file.has_includes {
-            // The first plan kills s1, which should be the primary.
-            best.0.sort_by_key(Candidate::is_replica);
-        }
-        if best.nodes() > MAX_SERVERS {
-            let message = format!(
-                "cannot guess the servers: the likely services make {} servers, and one machine runs at most \
-                 {MAX_SERVERS}",
-                best.nodes()
-            );
-            let mut parts = best.by_stem();
-            parts.extend(groups);
-            let help = format!(
-                "choose up to {MAX_SERVERS}, and the others run as sidecars; the groups are {}",
-                list_options(&parts)
-            );
-            self.errors.error_with_help(span, message, help);
-            return None;
-        }
-        // Next to one server anything is a rival, and so are several nodes that only look like helpers.
-        groups.retain(|group| {
-            group.nodes() > 1 || best.nodes() == 1 || self.may_be_store_of(group, &best, import)
-        });
-        helper_groups.retain(|group| group.nodes() > 1 && best.nodes() == 1);
-        groups.extend(helper_groups);
-        if !groups.is_empty() {
-            self.errors.note(format!(
-                "the servers are ambiguous: assuming {}; other candidates: {}",
-                best.option(),
-                list_options(&groups)
-            ));
-        }
-        Some(best.names())
+/// The most likely servers. A note lists the other candidates; errors point to `span`.
+pub(super) fn guess_servers<'a>(
+    reader: &mut Reader,
+    import: &Import<'a>,
+    span: SourceSpan,
+) -> Option<Vec<&'a str>> {
+    let mut candidates = Vec::new();
+    for service in import.enabled(&[]) {
+        let replicas = read_replicas(reader, service)?;
+        candidates.extend((replicas > 0).then(|| Candidate::new(service, replicas, import.file)));
     }
+    let (helpers, mut plain): (Vec<_>, Vec<_>) =
+        candidates.into_iter().partition(|it| it.is_helper);
+    let mut helper_groups = Vec::new();
+    match plain.is_empty() {
+        true => plain = helpers,
+        false => helper_groups = ranked_groups(&helpers),
+    }
+    let mut groups = ranked_groups(&plain);
+    if groups.is_empty() {
+        let help = match import.file.profiles().join(", ").as_str() {
+            "" => "define a service with at least one replica".to_owned(),
+            profiles => format!(
+                "the profiles are {profiles}: enable one with `--profile NAME` or COMPOSE_PROFILES, or name the \
+                 servers with `--services`"
+            ),
+        };
+        reader.error(span, "no service is enabled", help);
+        return None;
+    }
+    let mut best = groups.remove(0);
+    if import.file.has_includes {
+        // The first plan kills s1, which should be the primary.
+        best.0.sort_by_key(Candidate::is_replica);
+    }
+    if best.nodes() > MAX_SERVERS {
+        let message = format!(
+            "cannot guess the servers: the likely services make {} servers, and one machine runs at most \
+             {MAX_SERVERS}",
+            best.nodes()
+        );
+        let mut parts = best.by_stem();
+        parts.extend(groups);
+        let help = format!(
+            "choose up to {MAX_SERVERS}, and the others run as sidecars; the groups are {}",
+            list_options(&parts)
+        );
+        reader.error(span, message, help);
+        return None;
+    }
+    // Next to one server anything is a rival, and so are several nodes that only look like helpers.
+    groups.retain(|group| {
+        group.nodes() > 1 || best.nodes() == 1 || may_be_store_of(reader, group, &best, import)
+    });
+    helper_groups.retain(|group| group.nodes() > 1 && best.nodes() == 1);
+    groups.extend(helper_groups);
+    if !groups.is_empty() {
+        reader.errors.note(format!(
+            "the servers are ambiguous: assuming {}; other candidates: {}",
+            best.option(),
+            list_options(&groups)
+        ));
+    }
+    Some(best.names())
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::Import;
 use super::file::{Service, display_path, entry, text};
 use super::load::DEFAULT_NAMES;
-use crate::plan::lower::Lowering;
+use crate::plan::reader::Reader;
 use crate::plan::shell_path;
 use crate::system::LocalImage;
 
@@ -73,77 +73,74 @@ impl<'a> Import<'a> {
     }
 }
 
-impl Lowering {
-    /// The image reference of a service, and where to look for it before a registry.
-    pub(super) fn service_image<'a>(
-        &mut self,
-        service: Service<'a>,
-        import: &Import<'a>,
-    ) -> (Option<String>, Option<LocalImage>) {
-        let builder = import.builder(service);
-        let given = import.given_image(service.name);
-        if let Some(given) = given.or_else(|| import.given_image(builder?.name)) {
-            return (Some(given), None);
-        }
-        let Some(image) = import.image_name(service) else {
-            let message = format!(
-                "the service `{}` has neither `image` nor `build`",
-                service.name
-            );
-            let help = "add one, such as image: redis:7";
-            self.errors.error_with_help(service.key.span, message, help);
-            return (None, None);
-        };
-        if let Some(named) = entry(service.config, "image").filter(|_| is_path(&image)) {
-            let dir = &import.file.scope(named.value).dir;
-            return (Some(self.archive_path(image, dir, import.here)), None);
-        }
-        let forbids_pull = |service: &Service| {
-            matches!(text(service.config, "pull_policy"), Some("never" | "build"))
-        };
-        let names_engine = image.starts_with("docker:") || image.starts_with("podman:");
-        if names_engine || image.contains('@') || builder.is_none() && refreshes_image(service) {
-            return (Some(image), None);
-        }
-        let mut local = LocalImage {
-            names: vec![image.clone()],
-            build: None,
-            pull: !forbids_pull(&service) && !builder.as_ref().is_some_and(forbids_pull),
-        };
-        if let Some(builder) = builder {
-            local.build = Some(format!("{} {}", import.build_command(), builder.name));
-            if text(builder.config, "image").is_none() {
-                // The name that podman-compose and Compose 1 give it.
-                let name = format!("{}_{}", import.file.project_name(), builder.name);
-                local.names.push(name.to_lowercase());
-                // A registry's image with this name has nothing to do with the project.
-                local.pull = false;
-            }
-        }
-        (Some(image), Some(local))
+/// The image reference of a service, and where to look for it before a registry.
+pub(super) fn service_image<'a>(
+    reader: &mut Reader,
+    service: Service<'a>,
+    import: &Import<'a>,
+) -> (Option<String>, Option<LocalImage>) {
+    let builder = import.builder(service);
+    let given = import.given_image(service.name);
+    if let Some(given) = given.or_else(|| import.given_image(builder?.name)) {
+        return (Some(given), None);
     }
+    let Some(image) = import.image_name(service) else {
+        let message = format!(
+            "the service `{}` has neither `image` nor `build`",
+            service.name
+        );
+        let help = "add one, such as image: redis:7";
+        reader.error(service.key.span, message, help);
+        return (None, None);
+    };
+    if let Some(named) = entry(service.config, "image").filter(|_| is_path(&image)) {
+        let dir = &import.file.scope(named.value).dir;
+        return (Some(archive_path(reader, image, dir, import.here)), None);
+    }
+    let forbids_pull =
+        |service: &Service| matches!(text(service.config, "pull_policy"), Some("never" | "build"));
+    let names_engine = image.starts_with("docker:") || image.starts_with("podman:");
+    if names_engine || image.contains('@') || builder.is_none() && refreshes_image(service) {
+        return (Some(image), None);
+    }
+    let mut local = LocalImage {
+        names: vec![image.clone()],
+        build: None,
+        pull: !forbids_pull(&service) && !builder.as_ref().is_some_and(forbids_pull),
+    };
+    if let Some(builder) = builder {
+        local.build = Some(format!("{} {}", import.build_command(), builder.name));
+        if text(builder.config, "image").is_none() {
+            // The name that podman-compose and Compose 1 give it.
+            let name = format!("{}_{}", import.file.project_name(), builder.name);
+            local.names.push(name.to_lowercase());
+            // A registry's image with this name has nothing to do with the project.
+            local.pull = false;
+        }
+    }
+    (Some(image), Some(local))
+}
 
-    /// Makes an archive's path relative to the Compose file's directory `dir`. A path that exists relative to the
-    /// description's directory `here` keeps that meaning, which released versions gave it.
-    fn archive_path(&mut self, image: String, dir: &Path, here: &Path) -> String {
-        let [by_file, by_description] = [dir, here].map(|dir| dir.join(file_part(&image)));
-        let (found, used) = (by_file.canonicalize(), by_description.canonicalize());
-        let Ok(used) = used else {
-            return match dir == here {
-                true => image,
-                false => crate::plan::files::absolute(&dir.join(image))
-                    .display()
-                    .to_string(),
-            };
+/// Makes an archive's path relative to the Compose file's directory `dir`. A path that exists relative to the
+/// description's directory `here` keeps that meaning, which released versions gave it.
+fn archive_path(reader: &mut Reader, image: String, dir: &Path, here: &Path) -> String {
+    let [by_file, by_description] = [dir, here].map(|dir| dir.join(file_part(&image)));
+    let (found, used) = (by_file.canonicalize(), by_description.canonicalize());
+    let Ok(used) = used else {
+        return match dir == here {
+            true => image,
+            false => crate::plan::files::absolute(&dir.join(image))
+                .display()
+                .to_string(),
         };
-        if let Some(found) = found.ok().filter(|found| *found != used) {
-            self.errors.note(format!(
-                "the image {image} is read from {}, not from {} next to the Compose file; an absolute path \
-                 chooses the other one",
-                display_path(&used),
-                display_path(&found)
-            ));
-        }
-        image
+    };
+    if let Some(found) = found.ok().filter(|found| *found != used) {
+        reader.errors.note(format!(
+            "the image {image} is read from {}, not from {} next to the Compose file; an absolute path \
+             chooses the other one",
+            display_path(&used),
+            display_path(&found)
+        ));
     }
+    image
 }

@@ -7,8 +7,8 @@ use std::cell::Cell;
 
 use super::file::{ComposeFile, items};
 use crate::plan::error::SourceSpan;
-use crate::plan::lower::Lowering;
 use crate::plan::raw::entries;
+use crate::plan::reader::Reader;
 use crate::plan::yaml::{Content, MAX_EXPANDED_BYTES, NODE_BYTES, YamlNode};
 
 /// Maximum length of a chain of `extends` or `include`.
@@ -54,7 +54,7 @@ impl Budget {
         self.used.get() > MAX_EXPANDED_BYTES
     }
 
-    /// Copies and charges a text. Beyond the budget the copy is empty, so [`Lowering::check_budget`] must follow.
+    /// Copies and charges a text. Beyond the budget the copy is empty, so [`check_budget`] must follow.
     pub fn copy(&self, text: &str) -> String {
         self.charge(text.len());
         match self.is_exceeded() {
@@ -64,48 +64,46 @@ impl Budget {
     }
 }
 
-impl Lowering {
-    /// Fails if the budget is exceeded. Only the first failure is reported.
-    pub(super) fn check_budget(&mut self, budget: &Budget, span: SourceSpan) -> Option<()> {
-        if budget.is_exceeded() && !budget.is_reported.replace(true) {
-            let limit = MAX_EXPANDED_BYTES >> 20;
-            let message = format!("the project expands to more than the limit of {limit} MiB");
-            let help = "each use of a variable, an alias, `extends` or `include` counts, and so does each replica";
-            self.errors.error_with_help(span, message, help);
-        }
-        (!budget.is_exceeded()).then_some(())
+/// Fails if the budget is exceeded. Only the first failure is reported.
+pub(super) fn check_budget(reader: &mut Reader, budget: &Budget, span: SourceSpan) -> Option<()> {
+    if budget.is_exceeded() && !budget.is_reported.replace(true) {
+        let limit = MAX_EXPANDED_BYTES >> 20;
+        let message = format!("the project expands to more than the limit of {limit} MiB");
+        let help = "each use of a variable, an alias, `extends` or `include` counts, and so does each replica";
+        reader.error(span, message, help);
     }
+    (!budget.is_exceeded()).then_some(())
+}
 
-    pub(super) fn check_service_count(&mut self, root: &YamlNode) -> Option<()> {
-        let services = || items(root, "services").iter().flat_map(entries);
-        let Some((_, excess)) = services().nth(MAX_SERVICES) else {
-            return Some(());
-        };
-        let count = services().count();
-        let message = format!("the project has {count} services, and the limit is {MAX_SERVICES}");
-        let help = "move the services under test to a file of their own";
-        self.errors.error_with_help(excess.key.span, message, help);
-        None
-    }
+pub(super) fn check_service_count(reader: &mut Reader, root: &YamlNode) -> Option<()> {
+    let services = || items(root, "services").iter().flat_map(entries);
+    let Some((_, excess)) = services().nth(MAX_SERVICES) else {
+        return Some(());
+    };
+    let count = services().count();
+    let message = format!("the project has {count} services, and the limit is {MAX_SERVICES}");
+    let help = "move the services under test to a file of their own";
+    reader.error(excess.key.span, message, help);
+    None
+}
 
-    pub(super) fn check_item_counts(&mut self, file: &ComposeFile) -> Option<()> {
-        for key in PAIRWISE_KEYS.split(' ') {
-            let mut count = 0;
-            for service in file.services() {
-                count += match items(service.config, key) {
-                    [map] if map.is_map() => entries(map).count(),
-                    list => list.len(),
-                };
-                if count > MAX_ITEMS {
-                    let message = format!(
-                        "the services have more than the limit of {MAX_ITEMS} items in `{key}`"
-                    );
-                    let help = "remove the items that the test does not need";
-                    self.errors.error_with_help(service.key.span, message, help);
-                    return None;
-                }
+pub(super) fn check_item_counts(reader: &mut Reader, file: &ComposeFile) -> Option<()> {
+    for key in PAIRWISE_KEYS.split(' ') {
+        let mut count = 0;
+        for service in file.services() {
+            count += match items(service.config, key) {
+                [map] if map.is_map() => entries(map).count(),
+                list => list.len(),
+            };
+            if count > MAX_ITEMS {
+                let message = format!(
+                    "the services have more than the limit of {MAX_ITEMS} items in `{key}`"
+                );
+                let help = "remove the items that the test does not need";
+                reader.error(service.key.span, message, help);
+                return None;
             }
         }
-        Some(())
     }
+    Some(())
 }

@@ -7,17 +7,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use super::environment::{self, env_file};
 use super::file::{
     ComposeFile, PROJECT_NAME, Scope, display_path, entry, items, nested, project_name, text,
 };
-use super::limits::{Budget, MAX_DEPTH, MAX_FILES};
+use super::limits::{
+    Budget, MAX_DEPTH, MAX_FILES, check_budget, check_item_counts, check_service_count,
+};
 use super::merge::{self, Section, Value, child_mut, entries_mut, index, remove_key};
-use super::{environment, scalars, variables};
+use super::{scalars, variables};
 use crate::plan::error::{FileId, SourceSpan};
-use crate::plan::files;
-use crate::plan::files::absolute;
-use crate::plan::lower::Lowering;
+use crate::plan::files::{self, absolute};
 use crate::plan::raw::entries;
+use crate::plan::reader::Reader;
 use crate::plan::yaml::{self, Content, NODE_BYTES, YamlNode};
 
 const FLATTEN_HELP: &str = "`docker compose config > merged.yml` writes the project as one file";
@@ -50,7 +52,7 @@ struct Document {
 type BaseFiles = BTreeMap<PathBuf, Rc<Document>>;
 
 struct Loader<'a> {
-    lowering: &'a mut Lowering,
+    reader: &'a mut Reader,
     scopes: BTreeMap<FileId, Scope>,
     budget: Rc<Budget>,
     files_read: usize,
@@ -61,110 +63,109 @@ struct Loader<'a> {
     unset: BTreeSet<String>,
 }
 
-impl Lowering {
-    /// Loads and merges `files`. The first file's directory is the project directory.
-    pub(super) fn load_compose(&mut self, files: &[NamedPath]) -> Option<ComposeFile> {
-        let (first, span) = files.first()?;
-        let mut project = Scope {
-            dir: parent_dir(first),
-            ..Scope::default()
-        };
-        let dotenv = first.with_file_name(".env");
-        if dotenv.is_file() {
-            self.add_defaults(&mut project, &[(dotenv, *span)]);
-        }
-        let mut loader = Loader {
-            lowering: self,
-            scopes: BTreeMap::new(),
-            budget: project.budget.clone(),
-            files_read: 0,
-            including: Vec::new(),
-            has_includes: false,
-            unset: BTreeSet::new(),
-        };
-        let documents = loader.parse_all(files)?;
-        let declared_name = declared_name(&documents, &project);
-        project.project_name = Some(project_name(declared_name.as_deref(), &project.dir).into());
-        let root = loader.project(documents, &project)?;
-        let file = ComposeFile {
-            declared_name,
-            has_includes: loader.has_includes,
-            root,
-            paths: files.iter().map(|(path, _)| path.clone()).collect(),
-            project,
-            scopes: loader.scopes,
-        };
-        let unset = Vec::from_iter(loader.unset).join(", ");
-        if !unset.is_empty() {
-            let note = format!("these variables are not set and become empty: {unset}");
-            self.errors.note(note);
-        }
-        self.note_unlisted_override(&file.paths);
-        self.check_item_counts(&file)?;
-        Some(file)
+/// Loads and merges `files`. The first file's directory is the project directory.
+pub(super) fn load_compose(reader: &mut Reader, files: &[NamedPath]) -> Option<ComposeFile> {
+    let (first, span) = files.first()?;
+    let mut project = Scope {
+        dir: parent_dir(first),
+        ..Scope::default()
+    };
+    let dotenv = first.with_file_name(".env");
+    if dotenv.is_file() {
+        add_defaults(reader, &mut project, &[(dotenv, *span)]);
     }
+    let mut loader = Loader {
+        reader: reader,
+        scopes: BTreeMap::new(),
+        budget: project.budget.clone(),
+        files_read: 0,
+        including: Vec::new(),
+        has_includes: false,
+        unset: BTreeSet::new(),
+    };
+    let documents = loader.parse_all(files)?;
+    let declared_name = declared_name(&documents, &project);
+    project.project_name = Some(project_name(declared_name.as_deref(), &project.dir).into());
+    let root = loader.project(documents, &project)?;
+    let file = ComposeFile {
+        declared_name,
+        has_includes: loader.has_includes,
+        root,
+        paths: files.iter().map(|(path, _)| path.clone()).collect(),
+        project,
+        scopes: loader.scopes,
+    };
+    let unset = Vec::from_iter(loader.unset).join(", ");
+    if !unset.is_empty() {
+        let note = format!("these variables are not set and become empty: {unset}");
+        reader.errors.note(note);
+    }
+    note_unlisted_override(reader, &file.paths);
+    check_item_counts(reader, &file)?;
+    Some(file)
+}
 
-    /// Plain `docker compose up` merges an override file that nobody names, so its absence here may surprise.
-    fn note_unlisted_override(&mut self, paths: &[PathBuf]) {
-        let is_default = |name: &&str| paths[0].ends_with(name);
-        if !DEFAULT_NAMES.iter().any(is_default) {
-            return;
+/// Plain `docker compose up` merges an override file that nobody names, so its absence here may surprise.
+fn note_unlisted_override(reader: &mut Reader, paths: &[PathBuf]) {
+    let is_default = |name: &&str| paths[0].ends_with(name);
+    if !DEFAULT_NAMES.iter().any(is_default) {
+        return;
+    }
+    let names = DEFAULT_NAMES.map(|name| name.replace("compose.", "compose.override."));
+    let found = names.iter().map(|name| paths[0].with_file_name(name));
+    let listed: Vec<PathBuf> = paths.iter().map(|path| canonical(path)).collect();
+    for path in found.filter(|path| path.is_file() && !listed.contains(&canonical(path))) {
+        reader.errors.note(format!(
+            "{} is not read, although plain `docker compose up` merges it; to use it, list it after {}",
+            display_path(&path),
+            display_path(&paths[0]),
+        ));
+    }
+}
+
+/// Reads a file and registers it for diagnostics; `named` is the span that refers to it.
+pub(super) fn read_source(
+    reader: &mut Reader,
+    path: &Path,
+    named: SourceSpan,
+    budget: &Budget,
+) -> Option<(FileId, String)> {
+    check_budget(reader, budget, named)?;
+    match files::read(path, files::MAX_FILE_BYTES).map(paxosctl_text::decode) {
+        Ok(Ok(text)) => {
+            budget.charge(text.len());
+            return Some((reader.errors.add_file(path.into(), text.clone()), text));
         }
-        let names = DEFAULT_NAMES.map(|name| name.replace("compose.", "compose.override."));
-        let found = names.iter().map(|name| paths[0].with_file_name(name));
-        let listed: Vec<PathBuf> = paths.iter().map(|path| canonical(path)).collect();
-        for path in found.filter(|path| path.is_file() && !listed.contains(&canonical(path))) {
-            self.errors.note(format!(
-                "{} is not read, although plain `docker compose up` merges it; to use it, list it after {}",
-                display_path(&path),
-                display_path(&paths[0]),
-            ));
+        Ok(Err(decode_failure)) => {
+            budget.charge(decode_failure.text.len());
+            let file = reader
+                .errors
+                .add_file(path.into(), decode_failure.text.clone());
+            reader.errors.decode_error(file, &decode_failure);
+        }
+        Err(error) => {
+            let message = format!("cannot read {}: {error}", path.display());
+            let help = "the path is relative to the file that names it";
+            reader.error(named, message, help);
         }
     }
+    None
+}
 
-    /// Reads a file and registers it for diagnostics; `named` is the span that refers to it.
-    pub(super) fn read_source(
-        &mut self,
-        path: &Path,
-        named: SourceSpan,
-        budget: &Budget,
-    ) -> Option<(FileId, String)> {
-        self.check_budget(budget, named)?;
-        match files::read(path, files::MAX_FILE_BYTES).map(paxosctl_text::decode) {
-            Ok(Ok(text)) => {
-                budget.charge(text.len());
-                return Some((self.errors.add_file(path.into(), text.clone()), text));
-            }
-            Ok(Err(decode_failure)) => {
-                budget.charge(decode_failure.text.len());
-                let file = self
-                    .errors
-                    .add_file(path.into(), decode_failure.text.clone());
-                self.errors.decode_error(file, &decode_failure);
-            }
-            Err(error) => {
-                let message = format!("cannot read {}: {error}", path.display());
-                let help = "the path is relative to the file that names it";
-                self.errors.error_with_help(named, message, help);
-            }
-        }
-        None
+/// Adds the variables of `.env` files to a scope, whose own variables take precedence.
+fn add_defaults(reader: &mut Reader, scope: &mut Scope, files: &[NamedPath]) {
+    let (mut all, budget) = (BTreeMap::new(), &scope.budget);
+    for (path, span) in files {
+        let outer = |name: &str| scope.variable(name);
+        env_file(reader, path, *span, &outer, &mut all, budget);
     }
-
-    /// Adds the variables of `.env` files to a scope, whose own variables take precedence.
-    fn add_defaults(&mut self, scope: &mut Scope, files: &[NamedPath]) {
-        let (mut all, budget) = (BTreeMap::new(), &scope.budget);
-        for (path, span) in files {
-            self.env_file(path, *span, &|name| scope.variable(name), &mut all, budget);
+    // Included files in one directory all read the same `.env`.
+    if all.keys().any(|name| !scope.defaults.contains_key(name)) {
+        for (name, value) in scope.defaults.iter() {
+            budget.charge(NODE_BYTES);
+            all.insert(budget.copy(name), budget.copy(value));
         }
-        // Included files in one directory all read the same `.env`.
-        if all.keys().any(|name| !scope.defaults.contains_key(name)) {
-            for (name, value) in scope.defaults.iter() {
-                budget.charge(NODE_BYTES);
-                all.insert(budget.copy(name), budget.copy(value));
-            }
-            scope.defaults = Rc::new(all);
-        }
+        scope.defaults = Rc::new(all);
     }
 }
 
@@ -179,7 +180,7 @@ fn declared_name(documents: &[Document], scope: &Scope) -> Option<String> {
 
 impl Loader<'_> {
     fn error<T>(&mut self, span: SourceSpan, message: String, help: &str) -> Option<T> {
-        self.lowering.errors.error_with_help(span, message, help);
+        self.reader.error(span, message, help);
         None
     }
 
@@ -196,7 +197,7 @@ impl Loader<'_> {
             merge::remove_tagged(&mut merged, &document.tagged);
             merge::merge(&mut merged, layer, Section::Project);
             merge::expand_short_syntax(&mut merged);
-            self.lowering.check_service_count(&merged)?;
+            check_service_count(self.reader, &merged)?;
         }
         Some(merged)
     }
@@ -226,7 +227,7 @@ impl Loader<'_> {
             self.remove_redefined(&mut base, document);
             let layer = std::mem::replace(&mut document.root, base);
             merge::merge(&mut document.root, layer, Section::Project);
-            self.lowering.check_service_count(&document.root)?;
+            check_service_count(self.reader, &document.root)?;
         }
         self.including.pop();
         // The order of the services numbers the servers: first those of each include, then the document's own.
@@ -284,11 +285,11 @@ impl Loader<'_> {
         if env_files.is_empty() && scope.dir.join(".env").is_file() {
             env_files.push((scope.dir.join(".env"), item.span));
         }
-        self.lowering.add_defaults(&mut scope, &env_files);
+        add_defaults(self.reader, &mut scope, &env_files);
         let documents = self.parse_all(&files)?;
         let mut root = self.project(documents, &scope)?;
         environment::inherit_listed(&mut root, &scope);
-        self.lowering.check_budget(&self.budget, item.span)?;
+        check_budget(self.reader, &self.budget, item.span)?;
         Some(root)
     }
 
@@ -305,16 +306,16 @@ impl Loader<'_> {
             let message = format!("the project reads more than {MAX_FILES} files");
             return self.error(named, message, FLATTEN_HELP);
         }
-        let (id, source) = self.lowering.read_source(path, named, &self.budget)?;
-        let mut tagged = yaml::read_tagged(&source, id, &mut self.lowering.errors)?;
+        let (id, source) = read_source(self.reader, path, named, &self.budget)?;
+        let mut tagged = yaml::read_tagged(&source, id, &mut self.reader.errors)?;
         self.budget.charge_tree(&tagged);
-        self.lowering.check_budget(&self.budget, named)?;
+        check_budget(self.reader, &self.budget, named)?;
         let mut root = tagged.clone();
         // In Compose, `!reset` does not hide the value that `<<` supplies.
         merge::strip_tags(&mut root);
         merge::resolve_merge_keys(&mut root);
         merge::resolve_merge_keys(&mut tagged);
-        self.lowering.check_service_count(&root)?;
+        check_service_count(self.reader, &root)?;
         // Before interpolation, whose results stay text.
         scalars::normalize_environment(&mut root);
         Some(Document {
@@ -358,7 +359,7 @@ impl Loader<'_> {
                 }
             }
         }
-        self.lowering.check_budget(&self.budget, node.span)
+        check_budget(self.reader, &self.budget, node.span)
     }
 
     /// The document's tree, with each service merged over the service that it extends.
@@ -440,7 +441,7 @@ impl Loader<'_> {
             return self.error(extends.span, message, help);
         };
         self.budget.charge_tree(base);
-        self.lowering.check_budget(&self.budget, extends.span)?;
+        check_budget(self.reader, &self.budget, extends.span)?;
         let mut base = self.extended(name, base.clone(), document, files, chain)?;
         if let Some(tagged) = tagged {
             merge::remove_tagged(&mut base, tagged);

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use super::file::{ComposeFile, Service, as_list, entry, flag, items, nested, text};
-use crate::plan::lower::Lowering;
-use crate::plan::lower::is_host_name;
+use crate::plan::container_values::{host_name, is_host_name, read_address};
 use crate::plan::raw::entries;
+use crate::plan::reader::Reader;
 use crate::plan::yaml::YamlNode;
 use crate::system::{Container, NodeOptions, PublishedPort};
 
@@ -102,101 +102,109 @@ fn network_names(service: &YamlNode, file: &ComposeFile) -> BTreeSet<String> {
     keys.into_iter().map(full_name).collect()
 }
 
-impl Lowering {
-    pub(super) fn service_network(
-        &mut self,
-        service: Service,
-        file: &ComposeFile,
-        container: &mut Container,
-        options: &mut NodeOptions,
-    ) {
-        let config = service.config;
-        let mut name = |key| {
-            let value = nested(config, &[key]).filter(|value| value.text() != Some(""));
-            self.host_name(value?)
+pub(super) fn service_network(
+    reader: &mut Reader,
+    service: Service,
+    file: &ComposeFile,
+    container: &mut Container,
+    options: &mut NodeOptions,
+) {
+    let config = service.config;
+    let mut name = |key| {
+        let value = nested(config, &[key]).filter(|value| value.text() != Some(""));
+        host_name(reader, value?)
+    };
+    container.hostname = name("hostname");
+    container.names.extend(name("container_name"));
+    options.domainname = name("domainname");
+    for (_, settings) in networks(config) {
+        let aliases = items(settings, "aliases").iter();
+        container
+            .names
+            .extend(aliases.filter_map(|alias| host_name(reader, alias)));
+        let address = entry(settings, "ipv4_address").filter(|it| it.value.text() != Some(""));
+        match address.and_then(|address| read_address(reader, address)) {
+            Some(first) if container.address.is_none() => container.address = Some(first),
+            other => options.extra_addresses.extend(other),
+        }
+    }
+    options.networks = network_names(config, file);
+    options.networks.retain(|name| is_host_name(name));
+    for item in items(config, "extra_hosts") {
+        if let Some(line) = item.text() {
+            let pair = line.split_once('=').or(line.split_once(':'));
+            let (name, addresses) = pair.unwrap_or((line, ""));
+            for address in addresses.split(',') {
+                extra_host(reader, name, address, item, options);
+            }
+        }
+        for (name, addresses) in entries(item) {
+            for node in as_list(addresses.value) {
+                extra_host(reader, name, node.text().unwrap_or_default(), node, options);
+            }
+        }
+    }
+}
+
+fn extra_host(
+    reader: &mut Reader,
+    name: &str,
+    address: &str,
+    at: &YamlNode,
+    options: &mut NodeOptions,
+) {
+    let (name, address) = (name.trim(), address.trim().trim_matches(['[', ']']));
+    match address.parse::<IpAddr>() {
+        Ok(address) if is_host_name(name) => {
+            let known = options.extra_hosts.entry(name.to_owned()).or_default();
+            known.extend(Some(address).filter(|address| !known.contains(address)));
+        }
+        _ if address == "host-gateway" => reader.errors.note(format!(
+            "`{name}` in `extra_hosts` is left out: nodes cannot reach the host"
+        )),
+        _ => {
+            let message = format!("`{name}={address}` is not a host name with an IP address");
+            let help = "write extra_hosts: [\"seed=172.20.0.11\"]";
+            reader.error(at.span, message, help);
+        }
+    }
+}
+
+/// The TCP ports of one replica of a service.
+pub(super) fn service_ports(
+    reader: &mut Reader,
+    service: Service,
+    replica: usize,
+) -> Vec<PublishedPort> {
+    let (mut all, mut known) = (Vec::new(), BTreeSet::new());
+    for item in items(service.config, "ports") {
+        let Some(mapping) = PortMapping::parse(item) else {
+            let message = format!("{} is not a port mapping", item.describe());
+            let help = "write \"8080:80\", \"80\" or \"7000-7002:7000-7002\"";
+            reader.error(item.span, message, help);
+            continue;
         };
-        container.hostname = name("hostname");
-        container.names.extend(name("container_name"));
-        options.domainname = name("domainname");
-        for (_, settings) in networks(config) {
-            let aliases = items(settings, "aliases").iter();
-            container
-                .names
-                .extend(aliases.filter_map(|alias| self.host_name(alias)));
-            let address = entry(settings, "ipv4_address").filter(|it| it.value.text() != Some(""));
-            match address.and_then(|address| self.address(address)) {
-                Some(first) if container.address.is_none() => container.address = Some(first),
-                other => options.extra_addresses.extend(other),
-            }
-        }
-        options.networks = network_names(config, file);
-        options.networks.retain(|name| is_host_name(name));
-        for item in items(config, "extra_hosts") {
-            if let Some(line) = item.text() {
-                let pair = line.split_once('=').or(line.split_once(':'));
-                let (name, addresses) = pair.unwrap_or((line, ""));
-                for address in addresses.split(',') {
-                    self.extra_host(name, address, item, options);
-                }
-            }
-            for (name, addresses) in entries(item) {
-                for node in as_list(addresses.value) {
-                    self.extra_host(name, node.text().unwrap_or_default(), node, options);
-                }
-            }
+        if mapping.unpublished_kind().is_none() {
+            let ports = mapping.published(replica);
+            all.extend(ports.filter(|port| known.insert((port.host, port.container))));
         }
     }
+    all
+}
 
-    fn extra_host(&mut self, name: &str, address: &str, at: &YamlNode, options: &mut NodeOptions) {
-        let (name, address) = (name.trim(), address.trim().trim_matches(['[', ']']));
-        match address.parse::<IpAddr>() {
-            Ok(address) if is_host_name(name) => {
-                let known = options.extra_hosts.entry(name.to_owned()).or_default();
-                known.extend(Some(address).filter(|address| !known.contains(address)));
-            }
-            _ if address == "host-gateway" => self.errors.note(format!(
-                "`{name}` in `extra_hosts` is left out: nodes cannot reach the host"
-            )),
-            _ => {
-                let message = format!("`{name}={address}` is not a host name with an IP address");
-                let help = "write extra_hosts: [\"seed=172.20.0.11\"]";
-                self.errors.error_with_help(at.span, message, help);
-            }
-        }
-    }
-
-    /// The TCP ports of one replica of a service.
-    pub(super) fn service_ports(&mut self, service: Service, replica: usize) -> Vec<PublishedPort> {
-        let (mut all, mut known) = (Vec::new(), BTreeSet::new());
-        for item in items(service.config, "ports") {
-            let Some(mapping) = PortMapping::parse(item) else {
-                let message = format!("{} is not a port mapping", item.describe());
-                let help = "write \"8080:80\", \"80\" or \"7000-7002:7000-7002\"";
-                self.errors.error_with_help(item.span, message, help);
-                continue;
-            };
-            if mapping.unpublished_kind().is_none() {
-                let ports = mapping.published(replica);
-                all.extend(ports.filter(|port| known.insert((port.host, port.container))));
-            }
-        }
-        all
-    }
-
-    /// Notes that services which Docker keeps apart can reach each other here.
-    pub(super) fn note_joined_networks(&mut self, services: &[Service], file: &ComposeFile) {
-        let all = services.iter();
-        let all: Vec<_> = all
-            .map(|service| (service.name, network_names(service.config, file)))
-            .collect();
-        let apart = all.iter().find_map(|(one, own)| {
-            let (other, _) = all.iter().find(|(_, theirs)| own.is_disjoint(theirs))?;
-            Some((one, other))
-        });
-        if let Some((one, other)) = apart {
-            self.errors.note(format!(
-                "all nodes are in one network, so `{one}` reaches `{other}` although they share no Compose network"
-            ));
-        }
+/// Notes that services which Docker keeps apart can reach each other here.
+pub(super) fn note_joined_networks(reader: &mut Reader, services: &[Service], file: &ComposeFile) {
+    let all = services.iter();
+    let all: Vec<_> = all
+        .map(|service| (service.name, network_names(service.config, file)))
+        .collect();
+    let apart = all.iter().find_map(|(one, own)| {
+        let (other, _) = all.iter().find(|(_, theirs)| own.is_disjoint(theirs))?;
+        Some((one, other))
+    });
+    if let Some((one, other)) = apart {
+        reader.errors.note(format!(
+            "all nodes are in one network, so `{one}` reaches `{other}` although they share no Compose network"
+        ));
     }
 }

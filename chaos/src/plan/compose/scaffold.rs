@@ -5,14 +5,17 @@ use std::path::{Path, PathBuf};
 
 use super::client::{self, ServerSettings};
 use super::file::{entry, text};
+use super::guess::guess_servers;
+use super::load::load_compose;
 use super::secrets::Secrets;
-use super::{ComposeNodes, Import};
+use super::selection::check_import;
+use super::{ComposeNodes, Import, compose_nodes};
 use crate::plan::emit::quoted;
 use crate::plan::error::{FileId, SourceSpan};
 use crate::plan::files::absolute;
-use crate::plan::lower::{Lowering, Origin};
-use crate::plan::raw::{RawEntry, entries, is_a_description};
-use crate::plan::yaml::{self, YamlNode};
+use crate::plan::raw::{RawEntry, entries};
+use crate::plan::reader::Reader;
+use crate::plan::yaml::YamlNode;
 use crate::plan::{PlanErrors, read_text, shell_path};
 use crate::system::{ClientAccess, ProtocolSpec};
 
@@ -80,35 +83,16 @@ impl ComposeProject {
     pub fn scaffold(&self, name: Option<&str>) -> Result<(Scaffold, Vec<String>), PlanErrors> {
         let subject = "the Compose file";
         let first = self.files.first().map_or(Path::new(""), PathBuf::as_path);
-        let mut lowering = Lowering::new(first, &read_text(first, subject)?);
+        let mut reader = Reader::new(first, &read_text(first, subject)?);
         for other in self.files.iter().skip(1) {
             read_text(other, subject)?;
         }
-        let scaffold = self.generate(&mut lowering, name);
-        let notes = lowering.errors.take_notes();
-        Ok((lowering.errors.finish(scaffold)?, notes))
+        let scaffold = self.generate(&mut reader, name);
+        let notes = reader.errors.take_notes();
+        Ok((reader.errors.finish(scaffold)?, notes))
     }
 
-    /// The notes on the Compose project that a plan or a description imports. `path` and `text` are those of the plan
-    /// or the description.
-    pub fn notes(path: &Path, text: &str) -> Vec<String> {
-        let mut lowering = Lowering::new(path, text);
-        match yaml::read(text, &mut lowering.errors) {
-            Some(root) if is_a_description(&root) || entry(&root, "compose").is_some() => {
-                let origin = Origin {
-                    path,
-                    is_file: true,
-                    is_built_in: false,
-                };
-                lowering.description(&root, &origin);
-            }
-            Some(root) => drop(lowering.plan(path, text, &root)),
-            None => {}
-        }
-        lowering.errors.take_notes()
-    }
-
-    fn generate(&self, lowering: &mut Lowering, name: Option<&str>) -> Option<Scaffold> {
+    fn generate(&self, reader: &mut Reader, name: Option<&str>) -> Option<Scaffold> {
         let start = SourceSpan {
             file: FileId::PLAN,
             line: 1,
@@ -116,11 +100,11 @@ impl ComposeProject {
             length: 1,
         };
         let paths: Vec<_> = self.files.iter().map(|it| (it.clone(), start)).collect();
-        let file = lowering.load_compose(&paths)?;
+        let file = load_compose(reader, &paths)?;
         let Some(services) = entry(&file.root, "services") else {
             let message = "this is not a Compose file: it has no `services`";
             let help = "name a Compose file, such as docker-compose.yml";
-            lowering.errors.error_with_help(start, message, help);
+            reader.error(start, message, help);
             return None;
         };
         let span = services.key.span;
@@ -136,12 +120,12 @@ impl ComposeProject {
                 .map(|(service, image)| ((service.as_str(), span), image.as_str()))
                 .collect(),
         };
-        lowering.check_import(&import, &given)?;
+        check_import(reader, &import, &given)?;
         let servers = match &given[..] {
-            [] => lowering.guess_servers(&import, span)?,
+            [] => guess_servers(reader, &import, span)?,
             given => given.iter().map(|(name, _)| *name).collect(),
         };
-        let nodes = lowering.compose_nodes(&import, &servers, span)?;
+        let nodes = compose_nodes(reader, &import, &servers, span)?;
         let first = nodes.servers.get("s1")?.options.service.clone()?;
         let config = file.service(&first)?.config;
         let mut hints = vec![text(config, "image").unwrap_or_default()];
@@ -159,7 +143,7 @@ impl ComposeProject {
         if passwords.collect::<BTreeSet<_>>().len() > 1 {
             let note =
                 "the servers have different passwords, but clients use one login for all of them";
-            lowering.errors.note(note.to_owned());
+            reader.errors.note(note.to_owned());
         }
         let mut warning = String::new();
         // The user's own image may have the cluster's configuration built in.
@@ -187,15 +171,15 @@ impl ComposeProject {
             );
             let [problem, advice] = [problem, advice].map(|it| it.replace(char::is_control, " "));
             warning = format!("# Warning: {problem}.\n# Tested {advice} with `system new`.\n");
-            lowering.errors.note(format!("{problem}. Tested {advice}"));
+            reader.errors.note(format!("{problem}. Tested {advice}"));
         }
         if let Some(port) = tls_only_port(&nodes) {
-            lowering.errors.note(format!(
+            reader.errors.note(format!(
                 "the servers accept only TLS, on port {port}: set `tls` under `clients` in the description"
             ));
         }
         let name = name.map_or_else(|| file.system_name(), str::to_owned);
-        let secrets = Secrets::find(&file, &nodes, &lowering.errors, import.here).only_passwords();
+        let secrets = Secrets::find(&file, &nodes, &reader.errors, import.here).only_passwords();
         let description = format!(
             "version: 1\nname: {}\n{}\n{warning}{}",
             quoted(&name),
@@ -336,27 +320,25 @@ fn login_keys(login: &ClientAccess) -> Vec<String> {
         .collect()
 }
 
-impl Lowering {
-    /// Reports that a Compose file was given instead of `expected`, such as `a plan`, and explains how to use it.
-    pub(in crate::plan) fn refuse_compose(
-        &mut self,
-        span: SourceSpan,
-        path: &Path,
-        expected: &str,
-    ) {
-        let file = shell_path(path);
-        let plan: String = plan("kv.yaml", 3)
-            .lines()
-            .map(|line| format!("\n    {line}"))
-            .collect();
-        let help = format!(
-            "`paxosctl up {file}` starts it for interactive fault injection. For runs, `paxosctl system new kv --from \
-             {file}` writes a system description and a first plan:\n{plan}"
-        );
-        self.errors.error_with_multiline_help(
-            span,
-            format!("this is a Compose file, not {expected}"),
-            help,
-        );
-    }
+/// Reports that a Compose file was given instead of `expected`, such as `a plan`, and explains how to use it.
+pub(in crate::plan) fn refuse_compose(
+    reader: &mut Reader,
+    span: SourceSpan,
+    path: &Path,
+    expected: &str,
+) {
+    let file = shell_path(path);
+    let plan: String = plan("kv.yaml", 3)
+        .lines()
+        .map(|line| format!("\n    {line}"))
+        .collect();
+    let help = format!(
+        "`paxosctl up {file}` starts it for interactive fault injection. For runs, `paxosctl system new kv --from \
+         {file}` writes a system description and a first plan:\n{plan}"
+    );
+    reader.errors.error_with_multiline_help(
+        span,
+        format!("this is a Compose file, not {expected}"),
+        help,
+    );
 }

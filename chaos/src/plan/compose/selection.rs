@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use super::file::{ComposeFile, Service, flag, items, text};
 use super::support::{self, Obstacle};
+use super::topology::named_services;
 use super::{Import, Named};
 use crate::plan::error::{SourceSpan, suggest_or_list};
-use crate::plan::lower::Lowering;
 use crate::plan::raw::entries;
+use crate::plan::reader::Reader;
 use crate::plan::yaml::YamlNode;
 
 /// An item of `depends_on`, `links` or `volumes_from`.
@@ -109,92 +110,91 @@ impl<'a> Import<'a> {
     }
 }
 
-impl Lowering {
-    /// Reports the names that are not among `known`. Returns whether all are.
-    fn check_known(&mut self, names: &[Named], known: &[&str], kind: &str) -> bool {
-        let errors_before = self.errors.count();
-        for (name, span) in names.iter().filter(|(name, _)| !known.contains(name)) {
-            let help = match known {
-                [] => format!("it defines no {kind}s"),
-                known => suggest_or_list(name, known, &format!("its {kind}s are")),
-            };
-            let message = format!("the Compose file has no {kind} `{name}`");
-            self.errors.error_with_help(*span, message, help);
-        }
-        self.errors.count() == errors_before
+/// Reports the names that are not among `known`. Returns whether all are.
+fn check_known(reader: &mut Reader, names: &[Named], known: &[&str], kind: &str) -> bool {
+    let errors_before = reader.errors.count();
+    for (name, span) in names.iter().filter(|(name, _)| !known.contains(name)) {
+        let help = match known {
+            [] => format!("it defines no {kind}s"),
+            known => suggest_or_list(name, known, &format!("its {kind}s are")),
+        };
+        let message = format!("the Compose file has no {kind} `{name}`");
+        reader.error(*span, message, help);
     }
+    reader.errors.count() == errors_before
+}
 
-    /// Checks that the services and profiles which the user names exist.
-    pub(super) fn check_import(&mut self, import: &Import, servers: &[Named]) -> Option<()> {
-        let services = import.file.services();
-        let services: Vec<&str> = services.iter().map(|service| service.name).collect();
-        let mut names = [servers, &import.without].concat();
-        names.extend(import.images.iter().map(|(service, _)| *service));
-        let mut profiles = import.profiles.clone();
-        profiles.retain(|(name, _)| *name != "*");
-        let has_services = self.check_known(&names, &services, "service");
-        let has_profiles = self.check_known(&profiles, &import.file.profiles(), "profile");
-        if let Some((name, span)) = servers.iter().find(|(name, _)| import.is_excluded(name)) {
-            let message = format!("the service `{name}` is both a server and left out");
-            let help = "remove it from the servers or from `without`";
-            self.errors.error_with_help(*span, message, help);
-            return None;
-        }
-        (has_services && has_profiles).then_some(())
+/// Checks that the services and profiles which the user names exist.
+pub(super) fn check_import(reader: &mut Reader, import: &Import, servers: &[Named]) -> Option<()> {
+    let services = import.file.services();
+    let services: Vec<&str> = services.iter().map(|service| service.name).collect();
+    let mut names = [servers, &import.without].concat();
+    names.extend(import.images.iter().map(|(service, _)| *service));
+    let mut profiles = import.profiles.clone();
+    profiles.retain(|(name, _)| *name != "*");
+    let has_services = check_known(reader, &names, &services, "service");
+    let has_profiles = check_known(reader, &profiles, &import.file.profiles(), "profile");
+    if let Some((name, span)) = servers.iter().find(|(name, _)| import.is_excluded(name)) {
+        let message = format!("the service `{name}` is both a server and left out");
+        let help = "remove it from the servers or from `without`";
+        reader.error(*span, message, help);
+        return None;
     }
+    (has_services && has_profiles).then_some(())
+}
 
-    /// The services that run. A service that cannot run is an error if a server needs it, and is skipped otherwise.
-    pub(super) fn select_services<'a>(
-        &mut self,
-        import: &Import<'a>,
-        servers: &[&str],
-    ) -> Vec<Service<'a>> {
-        let needed = import.with_dependencies(servers);
-        let is_needed = |name: &str| needed.iter().any(|service| service.name == name);
-        let mut running = import.enabled(servers);
-        let is_alone = running.len() == 1;
-        let mut privileged = running.clone();
-        privileged.retain(|service| needs_privileges(*service, &needed).is_some());
-        let mut used = self.named_services(&needed, privileged, import);
-        used.extend(&needed);
-        let mut skipped: BTreeSet<&str> = import.without.iter().map(|(name, _)| *name).collect();
-        for service in &running {
-            let (name, is_server) = (service.name, servers.contains(&service.name));
-            let obstacle = support::obstacle(*service, import.file, is_server, is_alone);
-            if !is_needed(name) {
-                let reason = obstacle.map(|obstacle| obstacle.reason);
-                if let Some(reason) = reason.or_else(|| needs_privileges(*service, &used)) {
-                    self.errors
-                        .note(format!("the service `{name}` is skipped: it {reason}"));
-                    skipped.insert(name);
-                }
-            } else if let Some(Obstacle { span, reason, help }) = obstacle {
-                let help = match is_server {
-                    true => help.to_owned(),
-                    false => format!(
-                        "a server depends on it; `--without {name}` (in a description, `without: [{name}]`) \
-                         starts the servers anyway"
-                    ),
-                };
-                let message = format!("the service `{name}` {reason}");
-                self.errors.error_with_help(span, message, help);
+/// The services that run. A service that cannot run is an error if a server needs it, and is skipped otherwise.
+pub(super) fn select_services<'a>(
+    reader: &mut Reader,
+    import: &Import<'a>,
+    servers: &[&str],
+) -> Vec<Service<'a>> {
+    let needed = import.with_dependencies(servers);
+    let is_needed = |name: &str| needed.iter().any(|service| service.name == name);
+    let mut running = import.enabled(servers);
+    let is_alone = running.len() == 1;
+    let mut privileged = running.clone();
+    privileged.retain(|service| needs_privileges(*service, &needed).is_some());
+    let mut used = named_services(reader, &needed, privileged, import);
+    used.extend(&needed);
+    let mut skipped: BTreeSet<&str> = import.without.iter().map(|(name, _)| *name).collect();
+    for service in &running {
+        let (name, is_server) = (service.name, servers.contains(&service.name));
+        let obstacle = support::obstacle(*service, import.file, is_server, is_alone);
+        if !is_needed(name) {
+            let reason = obstacle.map(|obstacle| obstacle.reason);
+            if let Some(reason) = reason.or_else(|| needs_privileges(*service, &used)) {
+                reader
+                    .errors
+                    .note(format!("the service `{name}` is skipped: it {reason}"));
+                skipped.insert(name);
             }
-        }
-        loop {
-            running.retain(|service| !skipped.contains(&service.name));
-            let mut sidecars = running.iter().filter(|service| !is_needed(service.name));
-            let dependent = sidecars.find_map(|service| {
-                let missing = required(service.config).find(|other| skipped.contains(other))?;
-                Some((service.name, missing))
-            });
-            let Some((name, missing)) = dependent else {
-                return running;
+        } else if let Some(Obstacle { span, reason, help }) = obstacle {
+            let help = match is_server {
+                true => help.to_owned(),
+                false => format!(
+                    "a server depends on it; `--without {name}` (in a description, `without: [{name}]`) \
+                     starts the servers anyway"
+                ),
             };
-            self.errors.note(format!(
-                "the service `{name}` is skipped: it depends on `{missing}`, which is skipped"
-            ));
-            skipped.insert(name);
+            let message = format!("the service `{name}` {reason}");
+            reader.error(span, message, help);
         }
+    }
+    loop {
+        running.retain(|service| !skipped.contains(&service.name));
+        let mut sidecars = running.iter().filter(|service| !is_needed(service.name));
+        let dependent = sidecars.find_map(|service| {
+            let missing = required(service.config).find(|other| skipped.contains(other))?;
+            Some((service.name, missing))
+        });
+        let Some((name, missing)) = dependent else {
+            return running;
+        };
+        reader.errors.note(format!(
+            "the service `{name}` is skipped: it depends on `{missing}`, which is skipped"
+        ));
+        skipped.insert(name);
     }
 }
 

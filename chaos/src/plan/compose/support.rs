@@ -6,8 +6,8 @@ use super::file::{ComposeFile, Service, flag, items, nested, text};
 use super::network::PortMapping;
 use super::{image, volumes};
 use crate::plan::error::{SourceSpan, did_you_mean};
-use crate::plan::lower::Lowering;
 use crate::plan::raw::entries;
+use crate::plan::reader::Reader;
 use crate::plan::yaml::{Content, YamlNode};
 
 const TRANSLATED_KEYS: &str = "image build pull_policy command entrypoint environment env_file depends_on links \
@@ -120,51 +120,48 @@ fn unapplied_settings(service: Service, file: &ComposeFile) -> Vec<String> {
     all.into_iter().map(str::to_owned).collect()
 }
 
-impl Lowering {
-    /// Rejects keys that Compose does not have.
-    pub(super) fn check_service_keys(&mut self, service: Service) {
-        let known = || {
-            let lists = [TRANSLATED_KEYS, INERT_KEYS, UNAPPLIED_KEYS].into_iter();
-            let unsupported = UNSUPPORTED_KEYS.into_iter().map(|(key, _)| key);
-            lists.flat_map(str::split_whitespace).chain(unsupported)
-        };
-        for (key, raw_entry) in entries(service.config) {
-            if !key.starts_with("x-") && known().all(|known| known != key) {
-                let help = did_you_mean(key, known(), "Compose has no such key for a service");
-                let message = format!("unknown key `{key}`");
-                self.errors
-                    .error_with_help(raw_entry.key.span, message, help);
-            }
+/// Rejects keys that Compose does not have.
+pub(super) fn check_service_keys(reader: &mut Reader, service: Service) {
+    let known = || {
+        let lists = [TRANSLATED_KEYS, INERT_KEYS, UNAPPLIED_KEYS].into_iter();
+        let unsupported = UNSUPPORTED_KEYS.into_iter().map(|(key, _)| key);
+        lists.flat_map(str::split_whitespace).chain(unsupported)
+    };
+    for (key, raw_entry) in entries(service.config) {
+        if !key.starts_with("x-") && known().all(|known| known != key) {
+            let help = did_you_mean(key, known(), "Compose has no such key for a service");
+            let message = format!("unknown key `{key}`");
+            reader.error(raw_entry.key.span, message, help);
         }
     }
+}
 
-    /// Lists in one note all settings that are not applied, each with its services.
-    pub(super) fn note_unapplied(&mut self, services: &[Service], file: &ComposeFile) {
-        let mut by_setting: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-        for service in services {
-            for setting in unapplied_settings(*service, file) {
-                let names = by_setting.entry(setting).or_default();
-                names.push(service.name);
-                names.dedup();
-            }
+/// Lists in one note all settings that are not applied, each with its services.
+pub(super) fn note_unapplied(reader: &mut Reader, services: &[Service], file: &ComposeFile) {
+    let mut by_setting: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for service in services {
+        for setting in unapplied_settings(*service, file) {
+            let names = by_setting.entry(setting).or_default();
+            names.push(service.name);
+            names.dedup();
         }
-        let mut settings: Vec<String> = by_setting
-            .iter()
-            .map(|(setting, names)| match setting.contains(' ') {
-                true => format!("{setting} ({})", names.join(", ")),
-                false => format!("`{setting}` ({})", names.join(", ")),
-            })
-            .collect();
-        for (key, _) in entries(&file.root) {
-            if !key.starts_with("x-") && TOP_LEVEL_KEYS.split(' ').all(|known| known != key) {
-                settings.push(format!("the unknown top-level key `{key}`"));
-            }
+    }
+    let mut settings: Vec<String> = by_setting
+        .iter()
+        .map(|(setting, names)| match setting.contains(' ') {
+            true => format!("{setting} ({})", names.join(", ")),
+            false => format!("`{setting}` ({})", names.join(", ")),
+        })
+        .collect();
+    for (key, _) in entries(&file.root) {
+        if !key.starts_with("x-") && TOP_LEVEL_KEYS.split(' ').all(|known| known != key) {
+            settings.push(format!("the unknown top-level key `{key}`"));
         }
-        if !settings.is_empty() {
-            let settings = settings.join(", ");
-            self.errors.note(format!(
-                "these Compose settings are not applied: {settings}"
-            ));
-        }
+    }
+    if !settings.is_empty() {
+        let settings = settings.join(", ");
+        reader.errors.note(format!(
+            "these Compose settings are not applied: {settings}"
+        ));
     }
 }

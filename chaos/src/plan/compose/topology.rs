@@ -4,8 +4,11 @@ use std::collections::BTreeSet;
 
 use super::client::ServerSettings;
 use super::file::Service;
+use super::network::service_network;
+use super::service::compose_service;
+use super::volumes::service_volumes;
 use super::{ComposeNodes, Import};
-use crate::plan::lower::Lowering;
+use crate::plan::reader::Reader;
 use crate::system::Overrides;
 
 /// Parts of commands, variables and configuration files that set up a Redis or PostgreSQL replica.
@@ -42,44 +45,43 @@ fn mentions(text: &str, hosts: &BTreeSet<String>) -> bool {
     })
 }
 
-impl Lowering {
-    /// The `candidates` that the command, the variables or a mounted file of one of the `users` names as a host.
-    pub(super) fn named_services<'a>(
-        &mut self,
-        users: &[Service<'a>],
-        mut candidates: Vec<Service<'a>>,
-        import: &Import<'a>,
-    ) -> Vec<Service<'a>> {
-        if candidates.is_empty() {
-            return candidates;
-        }
-        let mut texts = BTreeSet::new();
-        for user in users {
-            let mut node = self.compose_service(*user, import);
-            for volume in self.service_volumes(*user, import.file) {
-                volume.add_to(&mut node.container, std::iter::empty());
-            }
-            texts.extend(ServerSettings::new(&node).texts());
-        }
-        // A candidate may not run, so its errors are discarded.
-        let mut scratch = Lowering::new(import.here, "");
-        candidates.retain(|service| {
-            let mut node = Overrides::default();
-            scratch.service_network(
-                *service,
-                import.file,
-                &mut node.container,
-                &mut node.options,
-            );
-            let first_replica = format!("{}-{}-1", import.file.project_name(), service.name);
-            node.container
-                .names
-                .extend([service.name.to_owned(), first_replica]);
-            let hosts = host_names(&node);
-            texts.iter().any(|text| mentions(text, &hosts))
-        });
-        candidates
+/// The `candidates` that the command, the variables or a mounted file of one of the `users` names as a host.
+pub(super) fn named_services<'a>(
+    reader: &mut Reader,
+    users: &[Service<'a>],
+    mut candidates: Vec<Service<'a>>,
+    import: &Import<'a>,
+) -> Vec<Service<'a>> {
+    if candidates.is_empty() {
+        return candidates;
     }
+    let mut texts = BTreeSet::new();
+    for user in users {
+        let mut node = compose_service(reader, *user, import);
+        for volume in service_volumes(reader, *user, import.file) {
+            volume.add_to(&mut node.container, std::iter::empty());
+        }
+        texts.extend(ServerSettings::new(&node).texts());
+    }
+    // A candidate may not run, so its errors are discarded.
+    let mut scratch = Reader::new(import.here, "");
+    candidates.retain(|service| {
+        let mut node = Overrides::default();
+        service_network(
+            &mut scratch,
+            *service,
+            import.file,
+            &mut node.container,
+            &mut node.options,
+        );
+        let first_replica = format!("{}-{}-1", import.file.project_name(), service.name);
+        node.container
+            .names
+            .extend([service.name.to_owned(), first_replica]);
+        let hosts = host_names(&node);
+        texts.iter().any(|text| mentions(text, &hosts))
+    });
+    candidates
 }
 
 impl ComposeNodes {

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 
 use super::file::{ComposeFile, Service, display_path, flag, items, nested, text};
 use super::support::Obstacle;
-use crate::plan::lower::Lowering;
+use crate::plan::container_values::path_in_image_at;
+use crate::plan::reader::Reader;
 use crate::plan::yaml::YamlNode;
 use crate::system::{Container, Mount, MountMode, MountSource};
 
@@ -224,123 +225,125 @@ pub(super) fn unapplied_settings(service: &YamlNode, file: &ComposeFile) -> Vec<
     all
 }
 
-impl Lowering {
-    /// All mounts of a service. Of several at one path, the last applies.
-    pub(super) fn service_volumes(&mut self, service: Service, file: &ComposeFile) -> Vec<Volume> {
-        let mut all = Vec::new();
-        let mut donors = vec![(service, false)];
-        let mut next = 0;
-        while let Some((donor, is_read_only)) = donors.get(next).copied() {
-            for line in items(donor.config, "volumes_from") {
-                let line = line.text().unwrap_or_default();
-                let other = file.service(line.split(':').next().unwrap_or(line));
-                let other = other.filter(|it| donors.iter().all(|(seen, _)| seen.name != it.name));
-                donors.extend(other.map(|other| (other, is_read_only || line.ends_with(":ro"))));
-            }
-            next += 1;
+/// All mounts of a service. Of several at one path, the last applies.
+pub(super) fn service_volumes(
+    reader: &mut Reader,
+    service: Service,
+    file: &ComposeFile,
+) -> Vec<Volume> {
+    let mut all = Vec::new();
+    let mut donors = vec![(service, false)];
+    let mut next = 0;
+    while let Some((donor, is_read_only)) = donors.get(next).copied() {
+        for line in items(donor.config, "volumes_from") {
+            let line = line.text().unwrap_or_default();
+            let other = file.service(line.split(':').next().unwrap_or(line));
+            let other = other.filter(|it| donors.iter().all(|(seen, _)| seen.name != it.name));
+            donors.extend(other.map(|other| (other, is_read_only || line.ends_with(":ro"))));
         }
-        for (donor, is_read_only) in donors.into_iter().rev() {
-            if donor.name != service.name {
-                self.errors.note(format!(
-                    "`volumes_from` shares the volumes that `{}` lists, but not those that only its image declares",
-                    donor.name
-                ));
-            }
-            for item in items(donor.config, "volumes") {
-                let mut volume = Volume::parse(item, file);
-                volume.is_read_only |= is_read_only;
-                if volume.from == Source::Anonymous && has_borrower(donor, file) {
-                    volume.from =
-                        Source::Named(format!("{}{}", donor.name, volume.to).replace('/', "-"));
-                }
-                all.push((item, volume));
-            }
-        }
-        for item in items(service.config, "tmpfs") {
-            let to = item.text().and_then(|text| text.split(':').next());
-            let volume = |to: &str| Volume {
-                from: Source::Tmpfs,
-                to: to.to_owned(),
-                is_read_only: false,
-            };
-            all.extend(to.filter(|to| !to.is_empty()).map(|to| (item, volume(to))));
-        }
-        for (key, base_dir) in [("configs", "/"), ("secrets", "/run/secrets")] {
-            for item in items(service.config, key) {
-                let volume = self.config_file(item, key, base_dir, file);
-                all.extend(volume.map(|volume| (item, volume)));
-            }
-        }
-        all.retain(|(_, volume)| !volume.is_redundant() && !volume.is_socket());
-        let mut volumes: Vec<Volume> = Vec::new();
-        for (item, mut volume) in all {
-            self.check_source(&volume, item);
-            if let Some(to) = self.path_in_image_at(&volume.to, item) {
-                volumes.retain(|earlier| earlier.to != to);
-                volume.to = to;
-                volumes.push(volume);
-            }
-        }
-        volumes
+        next += 1;
     }
-
-    /// An item of `configs` or `secrets`, which `key` says.
-    fn config_file(
-        &mut self,
-        item: &YamlNode,
-        key: &str,
-        base_dir: &str,
-        file: &ComposeFile,
-    ) -> Option<Volume> {
-        let name = item.text().or(text(item, "source")).unwrap_or_default();
-        let part = |part| nested(&file.root, &[key, name, part]);
-        let path = part("file").and_then(|node| Some(file.scope(node).path(node.text()?)));
-        let variable = part("environment").and_then(|node| file.scope(node).variable(node.text()?));
-        let content = part("content").and_then(YamlNode::text);
-        let content = content.map(|content| file.project.budget.copy(content));
-        if let Some((path, node)) = path.as_ref().filter(|it| !it.exists()).zip(part("file")) {
-            let message = format!("{} does not exist", display_path(path));
-            let help = format!(
-                "create the file of `{name}` in `{key}`; the path is relative to the Compose file"
-            );
-            self.errors.error_with_help(node.span, message, help);
-            return None;
+    for (donor, is_read_only) in donors.into_iter().rev() {
+        if donor.name != service.name {
+            reader.errors.note(format!(
+                "`volumes_from` shares the volumes that `{}` lists, but not those that only its image declares",
+                donor.name
+            ));
         }
-        let Some(from) = path
-            .map(Source::Path)
-            .or(content.or(variable).map(Source::Inline))
-        else {
-            let help = match part("environment").and_then(YamlNode::text) {
-                Some(variable) => format!("set the variable {variable}"),
-                None => format!("give it a file: {key}: {{{name}: {{file: ./{name}.txt}}}}"),
-            };
-            let message = format!("`{name}` in `{key}` has no content");
-            self.errors.error_with_help(item.span, message, help);
-            return None;
-        };
-        let to = Path::new(base_dir).join(text(item, "target").unwrap_or(name));
-        Some(Volume {
-            from,
-            to: to.display().to_string(),
-            is_read_only: true,
-        })
+        for item in items(donor.config, "volumes") {
+            let mut volume = Volume::parse(item, file);
+            volume.is_read_only |= is_read_only;
+            if volume.from == Source::Anonymous && has_borrower(donor, file) {
+                volume.from =
+                    Source::Named(format!("{}{}", donor.name, volume.to).replace('/', "-"));
+            }
+            all.push((item, volume));
+        }
     }
-
-    /// Rejects the mount of a missing file. A missing directory counts as empty, as in Docker.
-    fn check_source(&mut self, volume: &Volume, item: &YamlNode) {
-        let Source::Path(path) = &volume.from else {
-            return;
+    for item in items(service.config, "tmpfs") {
+        let to = item.text().and_then(|text| text.split(':').next());
+        let volume = |to: &str| Volume {
+            from: Source::Tmpfs,
+            to: to.to_owned(),
+            is_read_only: false,
         };
-        let extension = path.extension().unwrap_or_default();
-        let is_file = FILE_EXTENSIONS.split(' ').any(|known| extension == known);
-        let source = item.text().and_then(|short| short.split(':').next());
-        let is_dir = (source.or(text(item, "source"))).is_some_and(|it| it.ends_with('/'));
-        if is_file && !is_dir && !path.exists() {
-            let message = format!("{} does not exist", display_path(path));
-            let help =
-                "the path is relative to the Compose file; end it with / to mean a new directory";
-            self.errors.error_with_help(item.span, message, help);
+        all.extend(to.filter(|to| !to.is_empty()).map(|to| (item, volume(to))));
+    }
+    for (key, base_dir) in [("configs", "/"), ("secrets", "/run/secrets")] {
+        for item in items(service.config, key) {
+            let volume = config_file(reader, item, key, base_dir, file);
+            all.extend(volume.map(|volume| (item, volume)));
         }
+    }
+    all.retain(|(_, volume)| !volume.is_redundant() && !volume.is_socket());
+    let mut volumes: Vec<Volume> = Vec::new();
+    for (item, mut volume) in all {
+        check_source(reader, &volume, item);
+        if let Some(to) = path_in_image_at(reader, &volume.to, item) {
+            volumes.retain(|earlier| earlier.to != to);
+            volume.to = to;
+            volumes.push(volume);
+        }
+    }
+    volumes
+}
+
+/// An item of `configs` or `secrets`, which `key` says.
+fn config_file(
+    reader: &mut Reader,
+    item: &YamlNode,
+    key: &str,
+    base_dir: &str,
+    file: &ComposeFile,
+) -> Option<Volume> {
+    let name = item.text().or(text(item, "source")).unwrap_or_default();
+    let part = |part| nested(&file.root, &[key, name, part]);
+    let path = part("file").and_then(|node| Some(file.scope(node).path(node.text()?)));
+    let variable = part("environment").and_then(|node| file.scope(node).variable(node.text()?));
+    let content = part("content").and_then(YamlNode::text);
+    let content = content.map(|content| file.project.budget.copy(content));
+    if let Some((path, node)) = path.as_ref().filter(|it| !it.exists()).zip(part("file")) {
+        let message = format!("{} does not exist", display_path(path));
+        let help = format!(
+            "create the file of `{name}` in `{key}`; the path is relative to the Compose file"
+        );
+        reader.error(node.span, message, help);
+        return None;
+    }
+    let Some(from) = path
+        .map(Source::Path)
+        .or(content.or(variable).map(Source::Inline))
+    else {
+        let help = match part("environment").and_then(YamlNode::text) {
+            Some(variable) => format!("set the variable {variable}"),
+            None => format!("give it a file: {key}: {{{name}: {{file: ./{name}.txt}}}}"),
+        };
+        let message = format!("`{name}` in `{key}` has no content");
+        reader.error(item.span, message, help);
+        return None;
+    };
+    let to = Path::new(base_dir).join(text(item, "target").unwrap_or(name));
+    Some(Volume {
+        from,
+        to: to.display().to_string(),
+        is_read_only: true,
+    })
+}
+
+/// Rejects the mount of a missing file. A missing directory counts as empty, as in Docker.
+fn check_source(reader: &mut Reader, volume: &Volume, item: &YamlNode) {
+    let Source::Path(path) = &volume.from else {
+        return;
+    };
+    let extension = path.extension().unwrap_or_default();
+    let is_file = FILE_EXTENSIONS.split(' ').any(|known| extension == known);
+    let source = item.text().and_then(|short| short.split(':').next());
+    let is_dir = (source.or(text(item, "source"))).is_some_and(|it| it.ends_with('/'));
+    if is_file && !is_dir && !path.exists() {
+        let message = format!("{} does not exist", display_path(path));
+        let help =
+            "the path is relative to the Compose file; end it with / to mean a new directory";
+        reader.error(item.span, message, help);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::system::{command, container_map, put_env, put_map};
 use super::text::{YamlMap, quoted};
-use crate::plan::lower::IN_IMAGES;
+use crate::plan::description::IN_IMAGES;
 use crate::system::{CommandRole, CommandSettings, TestCommand, TestCommands};
 use crate::units::format_duration;
 

@@ -1,233 +1,115 @@
-//! Lowers `claims`, the consistency promised to clients, and the anomalies that a plan expects nevertheless.
-
-use std::collections::BTreeMap;
+//! Lowers a plan's `claims`, the consistency promised to clients, and the anomalies that it expects nevertheless.
 
 use paxosctl_judge::txn::{Anomaly, Level};
 
-use super::Lowering;
-use crate::plan::error::{did_you_mean, suggest_or_list};
+use super::system_choice::SystemChoice;
+use crate::plan::description::{Implied, read_claim, suggest_level};
 use crate::plan::raw::{RawEntry, RawPlan};
-use crate::system::{Claim, ProtocolSpec, SessionScope, System};
-use crate::workload::Model;
+use crate::plan::reader::Reader;
+use crate::system::{Claim, System};
+use crate::workload::{ModelExt, SessionState};
 
-impl Lowering {
-    /// Parses the claim of a system with these workloads. The claims of transactions are isolation levels.
-    pub(super) fn claim(&mut self, entry: RawEntry, workloads: &[Model]) -> Option<Claim> {
-        let name = self.text(entry)?.trim();
-        let known = Claim::all().find(|claim| claim.as_str() == name);
-        let found = known.or_else(|| Level::named(name).map(Claim::Isolation));
-        // Maelstrom nodes give their levels in `system`, and these claims were always accepted for them.
-        let is_maelstrom = (self.system.as_ref()).is_some_and(|it| it.maelstrom().is_some());
-        let is_plain = |claim: &Claim| matches!(claim, Claim::Linearizable | Claim::Durable);
-        let fits = |claim: &Claim| {
-            let mut workloads = workloads
-                .iter()
-                .filter(|_| !(is_maelstrom && *claim == Claim::AtLeastOnce));
-            workloads.any(|model| claim.applies_to(*model)) || (is_maelstrom && is_plain(claim))
-        };
-        if let Some(claim) = found.filter(fits) {
-            return Some(claim);
-        }
-        let message = match (found, workloads) {
-            (Some(_), [model, ..]) => {
-                format!("`{name}` does not apply to the {} workload", model.as_str())
-            }
-            _ => format!("unknown claim `{name}`"),
-        };
-        let help = match workloads.iter().all(|model| model.has_transactions()) {
-            _ if workloads.iter().all(|model| model.has_fixed_claim()) => {
-                "remove `claims`: this workload checks one fixed property".to_owned()
-            }
-            true => suggest_level(name),
-            false if known.is_some() => {
-                let others: Vec<&str> = Claim::all().filter(fits).map(Claim::as_str).collect();
-                format!("expected one of {}", others.join(", "))
-            }
-            false => did_you_mean(
-                name,
-                Claim::all().map(Claim::as_str),
-                "write linearizable (each operation takes effect atomically between its invocation \
-                 and its response) or durable (no acknowledged write is lost)",
-            ),
-        };
-        self.errors.error_with_help(entry.value.span, message, help);
-        None
+/// Returns the plan's own claim, and sets the description's claim for the plan's workload.
+pub(super) fn plan_claim(
+    reader: &mut Reader,
+    raw: &RawPlan,
+    choice: &mut SystemChoice,
+    implied: &Implied,
+) -> Option<Claim> {
+    if !choice.is_workload_known {
+        return None;
     }
-
-    /// Parses a description's claims and returns that of its first workload. There is one claim for all workloads that
-    /// it fits, or a claim per workload; the latter are stored until the plan's workload is known.
-    pub(super) fn claims(&mut self, entry: Option<RawEntry>, workloads: &[Model]) -> Claim {
-        const EXAMPLE: &str = "claims: {register: linearizable, set: durable}";
-        let Some(entry) = entry else {
-            return Claim::default();
-        };
-        if !entry.value.is_map() {
-            return self.claim(entry, workloads).unwrap_or_default();
-        }
-        let mut claims = BTreeMap::new();
-        for (name, entry) in self.pairs(entry, EXAMPLE) {
-            let Some(model) = self.model(entry.key) else {
-                continue;
-            };
-            if !workloads.contains(&model) {
-                let offered: Vec<&str> = workloads.iter().map(|model| model.as_str()).collect();
-                let message =
-                    format!("a claim for the {name} workload, which is not in `workloads`");
-                let help = format!("`workloads` lists {}", offered.join(", "));
-                self.errors.error_with_help(entry.key.span, message, help);
-            }
-            // After an error use the default, to avoid follow-up errors.
-            let claim = self.claim(entry, &[model]);
-            claims.insert(model, claim.unwrap_or_default());
-        }
-        let first = workloads
-            .iter()
-            .find_map(|model| claims.get(model))
-            .copied();
-        self.workload_claims = Some(claims);
-        first.unwrap_or_default()
+    let workload = choice.workload;
+    if let Some(span) = implied.isolation_span
+        && !workload.spec().uses_isolation()
+    {
+        let message = format!(
+            "`isolation` has no effect on the {} workload",
+            workload.as_str()
+        );
+        let help = "isolation levels apply only to transactions: workload: list-append";
+        reader.error(span, message, help);
     }
-
-    /// Adjusts the claims when a plan overrides PostgreSQL's isolation level, to what its manual promises for that
-    /// level. MariaDB promises nothing more for transactions across servers.
-    pub(super) fn claim_isolation(
-        &mut self,
-        protocol: &ProtocolSpec,
-        entry: RawEntry,
-        requested: &[String],
-    ) {
-        if protocol.name != "postgres" {
-            return;
-        }
-        self.isolation_span = Some(entry.value.span);
-        let promised = match requested.first().map(String::as_str) {
-            Some("serializable") => "serializable",
-            // PostgreSQL implements this as snapshot isolation, which allows write skew.
-            Some("repeatable-read") => "snapshot-isolation",
-            _ => "read-committed",
-        };
-        let claims = self
-            .workload_claims
-            .iter_mut()
-            .flat_map(BTreeMap::values_mut);
-        for claim in claims.filter(|claim| matches!(claim, Claim::Isolation(_))) {
-            *claim = Level::named(promised).map_or(*claim, Claim::Isolation);
-        }
+    if let Some(span) = implied.ttl_span
+        && workload.spec().session != SessionState::Lock
+    {
+        let message = format!("`ttl` has no effect on the {} workload", workload.as_str());
+        reader.error(span, message, "only locks have a TTL: workload: mutex");
     }
+    let declared = implied.workload_claims.as_ref();
+    let declared = declared.map(|claims| claims.get(&workload).copied());
 
-    /// Returns the plan's own claim, and sets the description's claim for the plan's workload.
-    pub(super) fn plan_claim(&mut self, raw: &RawPlan) -> Option<Claim> {
-        if !self.is_workload_known {
-            return None;
-        }
-        let workload = self.workload;
-        if let Some(span) = self
-            .isolation_span
-            .filter(|_| !workload.has_steps() && workload != Model::Bank)
-        {
+    let explicit = raw
+        .claims
+        .and_then(|claims| read_claim(reader, claims, &[workload], choice.is_maelstrom()));
+    let Some(System::Described(description)) = &mut choice.system else {
+        return explicit;
+    };
+    match (explicit.or(declared.flatten()), raw.workload.or(raw.system)) {
+        (Some(claim), _) => description.claims = claim,
+        (None, _) if workload.has_fixed_claim() => {}
+        // The description has claims per workload, but none for this workload.
+        (None, Some(entry)) if declared == Some(None) && raw.claims.is_none() => {
+            let workload_name = workload.as_str();
             let message = format!(
-                "`isolation` has no effect on the {} workload",
-                workload.as_str()
+                "{} makes no claim for the {workload_name} workload",
+                description.name
             );
-            let help = "isolation levels apply only to transactions: workload: list-append";
-            self.errors.error_with_help(span, message, help);
+            let example = if workload.has_transactions() {
+                "read-committed"
+            } else {
+                Claim::Durable.for_workload(workload).as_str()
+            };
+            let help = format!(
+                "set the model to check in the plan (claims: {example}) or in the system \
+                 description (claims: {{{workload_name}: {example}}})"
+            );
+            reader.error(entry.value.span, message, help);
         }
-        if let Some(span) = self.ttl_span.filter(|_| workload != Model::Mutex) {
-            let message = format!("`ttl` has no effect on the {} workload", workload.as_str());
-            self.errors
-                .error_with_help(span, message, "only locks have a TTL: workload: mutex");
-        }
-        let declared = self
-            .workload_claims
-            .as_ref()
-            .map(|claims| claims.get(&workload));
-        let declared = declared.map(Option::<&Claim>::copied);
-        let explicit = raw
-            .claims
-            .and_then(|claims| self.claim(claims, &[workload]));
-        let Some(System::Described(description)) = &mut self.system else {
-            return explicit;
-        };
-        match (explicit.or(declared.flatten()), raw.workload.or(raw.system)) {
-            (Some(claim), _) => description.claims = claim,
-            (None, _) if workload.has_fixed_claim() => {}
-            // The description has claims per workload, but none for this workload.
-            (None, Some(entry)) if declared == Some(None) && raw.claims.is_none() => {
-                let workload_name = workload.as_str();
-                let message = format!(
-                    "{} makes no claim for the {workload_name} workload",
-                    description.name
-                );
-                let example = match workload.has_transactions() {
-                    true => "read-committed",
-                    false if workload == Model::Mutex => "fenced",
-                    false => "durable",
-                };
-                let help = format!(
-                    "set the model to check in the plan (claims: {example}) or in the system \
-                     description (claims: {{{workload_name}: {example}}})"
-                );
-                self.errors.error_with_help(entry.value.span, message, help);
-            }
-            (None, _) => {}
-        }
-        explicit
+        (None, _) => {}
     }
-
-    /// Parses the scope of a session.
-    pub(super) fn sessions(&mut self, entry: RawEntry) -> Option<SessionScope> {
-        match self.text(entry)?.trim() {
-            "connection" => Some(SessionScope::Connection),
-            "client" => Some(SessionScope::Client),
-            other => {
-                let help = "a session is scoped to a connection or a client: write sessions: connection or sessions: client";
-                let message = format!("`sessions` cannot be `{other}`");
-                self.errors.error_with_help(entry.value.span, message, help);
-                None
-            }
-        }
-    }
-
-    /// Parses a list of isolation level names.
-    pub(super) fn levels(&mut self, entry: RawEntry) -> Vec<String> {
-        let mut levels = Vec::new();
-        for node in self.texts(entry) {
-            let name = node.text().unwrap_or_default().trim();
-            if Level::named(name).is_some() {
-                levels.push(name.to_owned());
-                continue;
-            }
-            let message = format!("unknown isolation level `{name}`");
-            self.errors
-                .error_with_help(node.span, message, suggest_level(name));
-        }
-        levels
-    }
-
-    /// Parses the names of the expected anomalies.
-    pub(super) fn anomalies(&mut self, entry: RawEntry) -> Vec<String> {
-        if !self.supports("expect.anomalies") || !self.is_workload_known {
-            // The error is already reported.
-            return Vec::new();
-        }
-        if !self.workload.has_transactions() {
-            let help = "anomalies apply only to transactions: workload: list-append";
-            let message = format!("the {} workload has no `anomalies`", self.workload.as_str());
-            self.errors.error_with_help(entry.key.span, message, help);
-            return Vec::new();
-        }
-        let names: Vec<String> = Anomaly::all().map(Anomaly::name).collect();
-        let known: Vec<&str> = names.iter().map(String::as_str).collect();
-        let help = format!("expected one of {}", names.join(", "));
-        let normalize = |name: &str| name.trim().to_owned();
-        self.known_names(entry, normalize, &known, "unknown anomaly", &help)
-    }
+    explicit
 }
 
-/// The hint for an unknown isolation level.
-fn suggest_level(name: &str) -> String {
-    let names: Vec<&str> = Level::all().map(Level::name).collect();
-    suggest_or_list(name, &names, "expected one of")
+/// Parses a list of isolation level names.
+pub(super) fn read_levels(reader: &mut Reader, entry: Option<RawEntry>) -> Vec<String> {
+    let mut levels = Vec::new();
+    for node in reader.texts(entry) {
+        let name = node.text().unwrap_or_default().trim();
+        if Level::named(name).is_some() {
+            levels.push(name.to_owned());
+            continue;
+        }
+        let message = format!("unknown isolation level `{name}`");
+        reader.error(node.span, message, suggest_level(name));
+    }
+    levels
+}
+
+/// Parses the names of the expected anomalies.
+pub(super) fn read_anomalies(
+    reader: &mut Reader,
+    entry: RawEntry,
+    choice: &SystemChoice,
+) -> Vec<String> {
+    if !choice.supports("expect.anomalies") || !choice.is_workload_known {
+        // The error is already reported.
+        return Vec::new();
+    }
+    if !choice.workload.has_transactions() {
+        let help = "anomalies apply only to transactions: workload: list-append";
+        let message = format!(
+            "the {} workload has no `anomalies`",
+            choice.workload.as_str()
+        );
+        reader.error(entry.key.span, message, help);
+        return Vec::new();
+    }
+    let names: Vec<String> = Anomaly::all().map(Anomaly::name).collect();
+    let known: Vec<&str> = names.iter().map(String::as_str).collect();
+    let help = format!("expected one of {}", names.join(", "));
+    let normalize = |name: &str| name.trim().to_owned();
+    reader.known_names(entry, normalize, &known, "unknown anomaly", &help)
 }
 
 #[cfg(test)]

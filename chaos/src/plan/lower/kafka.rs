@@ -3,132 +3,129 @@
 use paxosctl_judge::workloads::kafka;
 use serde_json::Value as Json;
 
-use super::Lowering;
+use super::operations::key_and_value;
+use super::system_choice::SystemChoice;
 use crate::plan::raw::{RawEntry, RawLoad};
+use crate::plan::reader::Reader;
 use crate::units;
-use crate::workload::{KafkaOptions, Model, OpKind, OpMix, Operation};
+use crate::workload::{KafkaOptions, ModelExt, OpKind, OpMix, Operation, SessionState};
 
 /// Every poll of a subscribed consumer lists all keys.
 const MAX_SUBSCRIBED_KEYS: u32 = 1_000;
 
-impl Lowering {
-    /// Whether the plan runs the `kafka` workload with consumers, which Maelstrom's nodes do not have.
-    fn has_consumers(&self) -> bool {
-        let is_maelstrom = (self.system.as_ref()).is_some_and(|it| it.maelstrom().is_some());
-        self.workload == Model::Stream && !is_maelstrom
-    }
+/// Whether the plan runs the `kafka` workload with consumers, which Maelstrom's nodes do not have.
+fn has_consumers(choice: &SystemChoice) -> bool {
+    choice.workload.spec().session == SessionState::Consumer && !choice.is_maelstrom()
+}
 
-    /// The kinds of operations that the plan can name.
-    pub(super) fn functions(&self) -> &'static [OpKind] {
-        let can_delete = (self.system.as_ref()).is_none_or(|it| it.maelstrom().is_none());
-        match self.workload {
-            _ if self.has_consumers() => &[OpKind::Send, OpKind::Poll, OpKind::Txn],
-            Model::Register if can_delete => {
-                &[OpKind::Read, OpKind::Write, OpKind::Cas, OpKind::Delete]
-            }
-            Model::Set if can_delete => &[OpKind::Read, OpKind::Add, OpKind::Remove],
-            workload => workload.functions(),
-        }
+/// The kinds of operations that the plan can name.
+pub(super) fn offered_functions(choice: &SystemChoice) -> &'static [OpKind] {
+    if choice.is_maelstrom() {
+        return choice.workload.functions();
     }
+    choice.workload.spec().operations()
+}
 
-    /// Parses `consumers` and `aborts`.
-    pub(super) fn kafka_options(
-        &mut self,
-        raw: &RawLoad,
-        work: Option<&OpMix>,
-    ) -> Option<KafkaOptions> {
-        if !self.has_consumers() {
-            let given = [raw.consumers, raw.aborts].into_iter().flatten();
-            for entry in given.filter(|_| self.is_workload_known).collect::<Vec<_>>() {
-                let key = entry.key.text().unwrap_or_default();
-                let message =
-                    format!("`{key}` applies only to the kafka workload of a described system");
-                self.errors
-                    .error_with_help(entry.key.span, message, format!("remove `{key}`"));
-            }
-            return Some(KafkaOptions::default());
+/// Parses `consumers` and `aborts`.
+pub(super) fn kafka_options(
+    reader: &mut Reader,
+    raw: &RawLoad,
+    work: Option<&OpMix>,
+    choice: &SystemChoice,
+) -> Option<KafkaOptions> {
+    if !has_consumers(choice) {
+        let given = [raw.consumers, raw.aborts].into_iter().flatten();
+        for entry in given
+            .filter(|_| choice.is_workload_known)
+            .collect::<Vec<_>>()
+        {
+            let key = entry.name();
+            let message =
+                format!("`{key}` applies only to the kafka workload of a described system");
+            reader.error(entry.key.span, message, format!("remove `{key}`"));
         }
-        let has = |wanted: &[OpKind]| {
-            work.is_none_or(|work| work.mix.iter().any(|(kind, _)| wanted.contains(kind)))
-        };
-        let mut options = KafkaOptions::default();
-        if let Some(entry) = raw.consumers {
-            let names = [("assign", false), ("subscribe", true)];
-            let (problem, help) = ("no way to bind consumers", "write assign or subscribe");
-            options.subscribes = self.one_of(entry, &names, problem, help)?;
-            if !has(&[OpKind::Poll, OpKind::Txn]) {
-                let (message, help) = (
-                    "this load never polls",
-                    "add polls: mix: {send: 1, poll: 1}",
-                );
-                self.errors.error_with_help(entry.key.span, message, help);
-            }
-            if options.subscribes && work.is_some_and(|work| work.keys > MAX_SUBSCRIBED_KEYS) {
-                let message = format!("consumers subscribe to at most {MAX_SUBSCRIBED_KEYS} keys");
-                let help = "use fewer keys, or consumers: assign";
-                self.errors.error_with_help(entry.value.span, message, help);
-            }
-        }
-        if let Some(entry) = raw.aborts {
-            let share = self.parse_scalar(entry, |text| match text.trim() {
-                "0" | "0%" => Ok(0.0),
-                _ => units::share(text),
-            })?;
-            options.abort_ppm = Some((share * f64::from(KafkaOptions::MILLION)).round() as u32);
-            if !has(&[OpKind::Txn]) {
-                let message = "this load has no transactions to abort";
-                let help = "add transactions: mix: {send: 1, poll: 1, txn: 1}";
-                self.errors.error_with_help(entry.key.span, message, help);
-            }
-        }
-        Some(options)
+        return Some(KafkaOptions::default());
     }
+    let has = |wanted: &[OpKind]| {
+        work.is_none_or(|work| work.mix.iter().any(|(kind, _)| wanted.contains(kind)))
+    };
+    let mut options = KafkaOptions::default();
+    if let Some(entry) = raw.consumers {
+        let names = [("assign", false), ("subscribe", true)];
+        let (problem, help) = ("no way to bind consumers", "write assign or subscribe");
+        options.subscribes = reader.one_of(entry, &names, problem, help)?;
+        if !has(&[OpKind::Poll, OpKind::Txn]) {
+            let (message, help) = (
+                "this load never polls",
+                "add polls: mix: {send: 1, poll: 1}",
+            );
+            reader.error(entry.key.span, message, help);
+        }
+        if options.subscribes && work.is_some_and(|work| work.keys > MAX_SUBSCRIBED_KEYS) {
+            let message = format!("consumers subscribe to at most {MAX_SUBSCRIBED_KEYS} keys");
+            let help = "use fewer keys, or consumers: assign";
+            reader.error(entry.value.span, message, help);
+        }
+    }
+    if let Some(entry) = raw.aborts {
+        let share = reader.parse_scalar(entry, |text| match text.trim() {
+            "0" | "0%" => Ok(0.0),
+            _ => units::share(text),
+        })?;
+        options.abort_ppm = Some((share * f64::from(KafkaOptions::MILLION)).round() as u32);
+        if !has(&[OpKind::Txn]) {
+            let message = "this load has no transactions to abort";
+            let help = "add transactions: mix: {send: 1, poll: 1, txn: 1}";
+            reader.error(entry.key.span, message, help);
+        }
+    }
+    Some(options)
+}
 
-    /// Lowers a `send`, a `poll` or a `txn`.
-    pub(super) fn kafka_operation(
-        &mut self,
-        function: OpKind,
-        entry: RawEntry,
-    ) -> Option<Operation> {
-        let name = function.as_str();
-        if !self.has_consumers() {
-            let message = format!("Maelstrom nodes do not support a single `{name}`");
-            self.errors
-                .error_with_help(entry.key.span, message, "use a load");
-            return None;
-        }
-        let (key, value) = match function {
-            OpKind::Send => {
-                let (key, value) = self.key_and_value(function, entry)?;
-                (Some(key), value.json())
-            }
-            _ => (None, entry.value.json()),
-        };
-        let (is_valid, help) = match function {
-            OpKind::Send => (
-                key.as_ref().is_some_and(Json::is_string) && !value.is_null(),
-                "write a partition's name and a value other than null: send: {k0: 7}",
-            ),
-            OpKind::Poll => (
-                kafka::is_binding(&value),
-                "name the consumer's partitions: poll: {assign: [k0, k1]}, or poll: {subscribe: [k0, k1]}",
-            ),
-            _ => (
-                kafka::is_transaction(&value),
-                "write sends and polls, and optionally a final abort: txn: [[poll, {assign: [k0]}], [send, k1, 8], [abort]]",
-            ),
-        };
-        if !is_valid {
-            let message = format!("invalid `{name}` for the kafka workload");
-            self.errors.error_with_help(entry.value.span, message, help);
-            return None;
-        }
-        Some(Operation {
-            function,
-            key,
-            value: Some(value),
-        })
+/// Lowers a `send`, a `poll` or a `txn`.
+pub(super) fn kafka_operation(
+    reader: &mut Reader,
+    function: OpKind,
+    entry: RawEntry,
+    choice: &SystemChoice,
+) -> Option<Operation> {
+    let name = function.as_str();
+    if !has_consumers(choice) {
+        let message = format!("Maelstrom nodes do not support a single `{name}`");
+        reader.error(entry.key.span, message, "use a load");
+        return None;
     }
+    let (key, value) = match function {
+        OpKind::Send => {
+            let (key, value) = key_and_value(reader, function, entry)?;
+            (Some(key), value.json())
+        }
+        _ => (None, entry.value.json()),
+    };
+    let (is_valid, help) = match function {
+        OpKind::Send => (
+            key.as_ref().is_some_and(Json::is_string) && !value.is_null(),
+            "write a partition's name and a value other than null: send: {k0: 7}",
+        ),
+        OpKind::Poll => (
+            kafka::is_binding(&value),
+            "name the consumer's partitions: poll: {assign: [k0, k1]}, or poll: {subscribe: [k0, k1]}",
+        ),
+        _ => (
+            kafka::is_transaction(&value),
+            "write sends and polls, and optionally a final abort: txn: [[poll, {assign: [k0]}], [send, k1, 8], [abort]]",
+        ),
+    };
+    if !is_valid {
+        let message = format!("invalid `{name}` for the kafka workload");
+        reader.error(entry.value.span, message, help);
+        return None;
+    }
+    Some(Operation {
+        function,
+        key,
+        value: Some(value),
+    })
 }
 
 #[cfg(test)]

@@ -2,16 +2,18 @@
 
 use std::path::Path;
 
-use super::{Lowering, name_from_path};
-use crate::plan::files::absolute;
+use super::claims::read_levels;
+use crate::plan::files::{absolute, dir_of};
+use crate::plan::header::name_from_path;
+use crate::plan::node_names::{MAX_SERVERS, NodeNames};
 use crate::plan::raw::{RawEntry, RawMaelstrom, RawPlan};
+use crate::plan::reader::Reader;
 use crate::plan::shell;
-use crate::plan::yaml::Content;
+use crate::plan::yaml::YamlNode;
 use crate::system::{
     Command, Description, LatencyDistribution, LogKind, MaelstromConfig, MaelstromWorkload,
     ServerNames, Topology,
 };
-use crate::units::boolean;
 
 /// More nodes would not fit into the memory of most hosts.
 const MAX_NODES: u64 = 100;
@@ -24,138 +26,108 @@ const FIRST: [(&str, bool); 2] = [("n0", false), ("n1", true)];
 
 /// Determines the server naming scheme from the raw plan, before lowering. Only Maelstrom nodes use `n0` or `n1`.
 pub(super) fn server_names(raw: &RawPlan) -> ServerNames {
-    let Some(Content::Map(entries)) = raw.system.map(|system| &system.value.content) else {
-        return ServerNames::FromS1;
-    };
-    let entry = |name| {
-        let mut entries = entries.iter();
-        entries.find(|(key, _)| key.text() == Some(name))
-    };
-    match (entry("maelstrom"), entry("first")) {
+    let value = |key| raw.system?.value.value_of(key);
+    match (value("maelstrom"), value("first").and_then(YamlNode::text)) {
         (None, _) => ServerNames::FromS1,
-        (_, Some((_, first))) if first.text() == Some("n1") => ServerNames::FromN1,
+        (_, Some("n1")) => ServerNames::FromN1,
         _ => ServerNames::FromN0,
     }
 }
 
-impl Lowering {
-    /// Maximum number of servers for this system.
-    pub(super) fn max_servers(&self, raw: &RawPlan) -> u64 {
-        let is_chat = |system: RawEntry| system.value.text().map(str::trim) == Some("chat");
-        match self.names.server_naming.is_maelstrom() {
-            false if raw.system.is_none_or(is_chat) => super::MAX_CHAT_SERVERS,
-            false => super::MAX_SERVERS,
-            true => MAX_NODES,
-        }
+/// Maximum number of servers for this system.
+pub(super) fn max_servers(raw: &RawPlan, names: &NodeNames) -> u64 {
+    let is_chat = |system: RawEntry| system.value.text().map(str::trim) == Some("chat");
+    match names.server_naming.is_maelstrom() {
+        false if raw.system.is_none_or(is_chat) => super::MAX_CHAT_SERVERS,
+        false => MAX_SERVERS,
+        true => MAX_NODES,
     }
+}
 
-    pub(super) fn maelstrom(&mut self, raw_entry: RawEntry, path: &Path) -> Option<Description> {
-        let raw = RawMaelstrom::read(raw_entry.value, &mut self.errors)?;
-        let program = raw.maelstrom?;
-        let text = self.text(program)?;
-        let mut args = match shell::split(text) {
-            Ok(args) => args,
-            Err(error) => {
-                self.add_parse_errors(program.value, vec![error]);
-                return None;
-            }
-        };
-        let Some(first) = args.first_mut() else {
-            let help = "name the program that runs a node: maelstrom: \"./my-node\"";
-            let message = "`maelstrom` names no program";
-            self.errors
-                .error_with_help(program.value.span, message, help);
+pub(super) fn read_maelstrom(
+    reader: &mut Reader,
+    entry: RawEntry,
+    path: &Path,
+) -> Option<Description> {
+    let raw = RawMaelstrom::read(entry.value, &mut reader.errors)?;
+    let program = raw.maelstrom?;
+    let text = reader.text(program)?;
+    let mut args = match shell::split(text) {
+        Ok(args) => args,
+        Err(error) => {
+            reader.add_parse_errors(program.value, vec![error]);
             return None;
-        };
-        let here = absolute(path.parent().unwrap_or(Path::new("")));
-        let name = name_from_path(Path::new(first.as_str()), "nodes");
-        let latency = raw.latency.and_then(|latency| self.duration(latency));
-        let spread = raw.spread.and_then(|spread| {
-            let help = "write constant, uniform or exponential";
-            self.one_of(
-                spread,
-                &LatencyDistribution::NAMES,
-                "not a latency distribution",
-                help,
-            )
-        });
-        let topology = raw.topology.and_then(|topology| {
-            let help = "write grid, line, total, tree2, tree3 or tree4";
-            self.one_of(topology, &Topology::NAMES, "not a topology", help)
-        });
-        let first = raw.first;
-        let from_n1 = first.and_then(|first| {
-            self.one_of(first, &FIRST, "not a valid first node", "write n0 or n1")
-        });
-        let mut max = |raw_entry: Option<RawEntry>| {
-            raw_entry.and_then(|raw_entry| self.whole_number(raw_entry, 1, MAX_STEPS))
-        };
-        let [max_txn_length, max_writes_per_key] =
-            [raw.max_txn_length, raw.max_writes_per_key].map(&mut max);
-        // Errors are already reported. Use defaults, so that the rest is still lowered as a Maelstrom plan.
-        let config = MaelstromConfig {
-            workload: MaelstromWorkload::default(),
-            latency: latency.unwrap_or_default(),
-            spread: spread.unwrap_or_default(),
-            topology: topology.unwrap_or_default(),
-            consistency: raw
-                .consistency
-                .map_or(Vec::new(), |raw_entry| self.levels(raw_entry)),
-            from_n1: from_n1.unwrap_or_default(),
-            max_txn_length: max_txn_length.map(|max| max as u32),
-            max_writes_per_key,
-            fast: raw
-                .fast
-                .is_some_and(|raw_entry| self.parse_scalar(raw_entry, boolean) == Some(true)),
-            log: raw
-                .log
-                .map_or(Vec::new(), |raw_entry| self.logged(raw_entry)),
-        };
-        Some(Description::from_maelstrom(
-            name,
-            here,
-            Command(args),
-            config,
-        ))
-    }
-
-    /// Parses the kinds of output to display during the run.
-    fn logged(&mut self, raw_entry: RawEntry) -> Vec<LogKind> {
-        let mut logged = Vec::new();
-        for node in self.texts(raw_entry) {
-            let raw_entry = RawEntry {
-                value: node,
-                ..raw_entry
-            };
-            let help = "write stderr, sent or received";
-            logged.extend(self.one_of(raw_entry, &LogKind::NAMES, "not a log type", help));
         }
-        logged
-    }
+    };
+    let Some(first) = args.first_mut() else {
+        let help = "name the program that runs a node: maelstrom: \"./my-node\"";
+        let message = "`maelstrom` names no program";
+        reader.error(program.value.span, message, help);
+        return None;
+    };
+    let here = absolute(dir_of(path));
+    let name = name_from_path(Path::new(first.as_str()), "nodes");
+    let latency = reader.duration(raw.latency);
+    let problem = "not a latency distribution";
+    let help = "write constant, uniform or exponential";
+    let spread = reader.one_of(raw.spread, &LatencyDistribution::NAMES, problem, help);
+    let help = "write grid, line, total, tree2, tree3 or tree4";
+    let topology = reader.one_of(raw.topology, &Topology::NAMES, "not a topology", help);
+    let help = "write n0 or n1";
+    let from_n1 = reader.one_of(raw.first, &FIRST, "not a valid first node", help);
+    let max_txn_length = reader.whole_number(raw.max_txn_length, 1, MAX_STEPS);
+    let max_writes_per_key = reader.whole_number(raw.max_writes_per_key, 1, MAX_STEPS);
+    // Errors are already reported. Use defaults, so that the rest is still lowered as a Maelstrom plan.
+    let config = MaelstromConfig {
+        workload: MaelstromWorkload::default(),
+        latency: latency.unwrap_or_default(),
+        spread: spread.unwrap_or_default(),
+        topology: topology.unwrap_or_default(),
+        consistency: read_levels(reader, raw.consistency),
+        from_n1: from_n1.unwrap_or_default(),
+        max_txn_length: max_txn_length.map(|max| max as u32),
+        max_writes_per_key,
+        fast: reader.is_set(raw.fast),
+        log: raw
+            .log
+            .map_or(Vec::new(), |entry| read_logged(reader, entry)),
+    };
+    Some(Description::from_maelstrom(
+        name,
+        here,
+        Command(args),
+        config,
+    ))
+}
 
-    /// Sets the workload that the plan names, by its Maelstrom name.
-    pub(super) fn maelstrom_workload(&mut self, description: &mut Description, raw: &RawPlan) {
-        let workload = match raw.workload {
-            Some(raw_entry) => {
-                let names: Vec<&str> = MaelstromWorkload::NAMES
-                    .iter()
-                    .map(|(name, _)| *name)
-                    .collect();
-                let help = format!("expected one of {}", names.join(", "));
-                self.one_of(
-                    raw_entry,
-                    &MaelstromWorkload::NAMES,
-                    "not a Maelstrom workload",
-                    &help,
-                )
-            }
-            None => Some(MaelstromWorkload::default()),
+/// Parses the kinds of output to display during the run.
+fn read_logged(reader: &mut Reader, entry: RawEntry) -> Vec<LogKind> {
+    let mut logged = Vec::new();
+    for node in reader.texts(entry) {
+        let entry = RawEntry {
+            value: node,
+            ..entry
         };
-        self.is_workload_known = workload.is_some();
-        let workload = workload.unwrap_or_default();
-        self.workload = workload.model();
-        description.set_maelstrom_workload(workload);
+        let help = "write stderr, sent or received";
+        logged.extend(reader.one_of(entry, &LogKind::NAMES, "not a log type", help));
     }
+    logged
+}
+
+/// Sets the workload that the plan names, by its Maelstrom name, and returns it. `None` if it is unknown.
+pub(super) fn maelstrom_workload(
+    reader: &mut Reader,
+    description: &mut Description,
+    raw: &RawPlan,
+) -> Option<MaelstromWorkload> {
+    let known = &MaelstromWorkload::NAMES;
+    let help = format!("expected one of {}", known.map(|(name, _)| name).join(", "));
+    let workload = match raw.workload {
+        Some(entry) => reader.one_of(entry, known, "not a Maelstrom workload", &help),
+        None => Some(MaelstromWorkload::default()),
+    };
+    description.set_maelstrom_workload(workload.unwrap_or_default());
+    workload
 }
 
 #[cfg(test)]

@@ -3,78 +3,78 @@
 use serde::Deserialize;
 use serde_json::json;
 
-use super::Lowering;
+use super::operations::key_and_value;
+use super::system_choice::SystemChoice;
 use crate::plan::raw::{RawEntry, RawLoad};
+use crate::plan::reader::Reader;
 use crate::workload::watch::{Poll, Watch, WatchOptions};
-use crate::workload::{Model, OpKind, OpMix, Operation};
+use crate::workload::{ModelExt, OpKind, OpMix, Operation, SessionState};
 
 /// Every poll lists all watches of its stream.
 const MAX_WATCHES: u64 = 1_000;
 
-impl Lowering {
-    /// Parses `watches` and `progress`.
-    pub(super) fn watch_options(
-        &mut self,
-        raw: &RawLoad,
-        work: Option<&OpMix>,
-    ) -> Option<WatchOptions> {
-        let polls = work?.mix.iter().any(|(kind, _)| *kind == OpKind::Poll);
-        if self.workload != Model::Watch || !polls {
-            for entry in [raw.watches, raw.progress].into_iter().flatten() {
-                let key = entry.key.text().unwrap_or_default();
-                let message = format!("`{key}` applies only to polls of the watch workload");
-                self.errors
-                    .error_with_help(entry.key.span, message, format!("remove `{key}`"));
-            }
+/// Parses `watches` and `progress`.
+pub(super) fn watch_options(
+    reader: &mut Reader,
+    raw: &RawLoad,
+    work: Option<&OpMix>,
+    choice: &SystemChoice,
+) -> Option<WatchOptions> {
+    let polls = work?.mix.iter().any(|(kind, _)| *kind == OpKind::Poll);
+    if choice.workload.spec().session != SessionState::Watches || !polls {
+        for entry in [raw.watches, raw.progress].into_iter().flatten() {
+            let key = entry.name();
+            let message = format!("`{key}` applies only to polls of the watch workload");
+            reader.error(entry.key.span, message, format!("remove `{key}`"));
         }
-        let mut options = WatchOptions::default();
-        if let Some(entry) = raw.watches {
-            options.watches = self.whole_number(entry, 1, MAX_WATCHES)? as u32;
-        }
-        if let Some(entry) = raw.progress {
-            options.progress = self.parse_scalar(entry, crate::units::boolean)?;
-        }
-        Some(options)
     }
+    let mut options = WatchOptions::default();
+    if let Some(entry) = raw.watches {
+        options.watches = reader.whole_number(entry, 1, MAX_WATCHES)? as u32;
+    }
+    if let Some(entry) = raw.progress {
+        options.progress = reader.parse_scalar(entry, crate::units::boolean)?;
+    }
+    Some(options)
+}
 
-    /// Lowers a `send` or a `poll`. A plan cannot know how far a watch has come, so its watches last for one poll.
-    pub(super) fn watch_operation(
-        &mut self,
-        function: OpKind,
-        entry: RawEntry,
-    ) -> Option<Operation> {
-        let (parts, help) = if function == OpKind::Send {
-            let (key, value) = self.key_and_value(function, entry)?;
-            (
-                key.is_string().then(|| (Some(key), value.json())),
-                "write a key's name and its value, or null to delete it: send: {k0: 7}",
-            )
-        } else {
-            let value = entry.value.json();
-            let poll = match Watch::deserialize(&value) {
-                Ok(watch) => Some(Poll {
-                    watches: vec![watch],
-                    progress: false,
-                }),
-                Err(_) => Poll::deserialize(&value).ok(),
-            };
-            let is_valid = |watch: &Watch| watch.id.is_none() && watch.from > 0;
-            let poll = poll.filter(|poll| poll.watches.iter().all(is_valid));
-            (
-                poll.map(|poll| (None, json!(poll))),
-                "write the first revision, and optionally a key: poll: {from: 1, key: k0}",
-            )
+/// Lowers a `send` or a `poll`. A plan cannot know how far a watch has come, so its watches last for one poll.
+pub(super) fn watch_operation(
+    reader: &mut Reader,
+    function: OpKind,
+    entry: RawEntry,
+) -> Option<Operation> {
+    let (parts, help) = if function == OpKind::Send {
+        let (key, value) = key_and_value(reader, function, entry)?;
+        (
+            key.is_string().then(|| (Some(key), value.json())),
+            "write a key's name and its value, or null to delete it: send: {k0: 7}",
+        )
+    } else {
+        let value = entry.value.json();
+        let poll = match Watch::deserialize(&value) {
+            Ok(watch) => Some(Poll {
+                watches: vec![watch],
+                progress: false,
+            }),
+            Err(_) => Poll::deserialize(&value).ok(),
         };
-        if parts.is_none() {
-            let message = format!("invalid `{}` for the watch workload", function.as_str());
-            self.errors.error_with_help(entry.value.span, message, help);
-        }
-        parts.map(|(key, value)| Operation {
-            function,
-            key,
-            value: Some(value),
-        })
+        let is_valid = |watch: &Watch| watch.id.is_none() && watch.from > 0;
+        let poll = poll.filter(|poll| poll.watches.iter().all(is_valid));
+        (
+            poll.map(|poll| (None, json!(poll))),
+            "write the first revision, and optionally a key: poll: {from: 1, key: k0}",
+        )
+    };
+    if parts.is_none() {
+        let message = format!("invalid `{}` for the watch workload", function.as_str());
+        reader.error(entry.value.span, message, help);
     }
+    parts.map(|(key, value)| Operation {
+        function,
+        key,
+        value: Some(value),
+    })
 }
 
 #[cfg(test)]

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use super::{PLANS, Project, dir_of, find_root, repository, resolved, work_dir};
 use crate::fault::FaultEffect;
+use crate::plan::description::is_merged_key;
 use crate::plan::emit::{quoted, scalar};
 use crate::plan::files::absolute;
-use crate::plan::lower::is_merged_key;
 use crate::plan::raw::entries;
 use crate::plan::yaml::{self, Content, YamlNode};
 use crate::plan::{Plan, load_description, shell};

@@ -2,96 +2,88 @@
 
 use crate::fault::add::ADD;
 use crate::fault::{FaultEffect, MembersChange, NodeSelector};
-use crate::plan::Fault;
 use crate::plan::error::SourceSpan;
-use crate::plan::lower::Lowering;
+use crate::plan::node_names::NodeNames;
+use crate::plan::raw::{RawEntry, entries};
+use crate::plan::reader::Reader;
 use crate::plan::yaml::{Content, YamlNode};
+use crate::plan::{Fault, capabilities};
+use crate::system::System;
 use crate::units::format_duration;
 
 /// Maximum number of servers, including added servers.
 const MAX_SERVER_NAMES: u16 = 99;
 
-impl Lowering {
-    /// Registers the servers that `faults` adds, so that other items can name them. Each takes the next free name.
-    pub(in crate::plan::lower) fn name_added_servers(&mut self, faults: &YamlNode) {
-        if !self.supports("faults.add") {
+/// Registers the servers that `faults` adds, so that other items can name them. Each takes the next free name.
+pub(in crate::plan::lower) fn name_added_servers(
+    reader: &mut Reader,
+    faults: &YamlNode,
+    system: Option<&System>,
+    names: &mut NodeNames,
+) {
+    if !capabilities::supports(system, "faults.add") {
+        return;
+    }
+    let one = std::slice::from_ref(faults);
+    let items = match &faults.content {
+        Content::List(items) => items.as_slice(),
+        _ => one,
+    };
+    let added = items.iter().flat_map(entries);
+    for (_, RawEntry { value, .. }) in added.filter(|(key, _)| *key == ADD.name) {
+        let next = format!("s{}", names.all_servers() + 1);
+        let name = value.text().unwrap_or_default();
+        if names.is_server(name) {
+            let help =
+                format!("write add: {next}; to give {name} a new disk, write replace: {name}");
+            reader.error(value.span, format!("{name} is already a server"), help);
+        } else if names.all_servers() >= MAX_SERVER_NAMES {
+            let message = format!("more than {MAX_SERVER_NAMES} servers");
+            let help = "add fewer servers; replace: s2 gives an existing server a new disk";
+            reader.error(value.span, message, help);
             return;
-        }
-        let one = std::slice::from_ref(faults);
-        let items = match &faults.content {
-            Content::List(items) => items.as_slice(),
-            _ => one,
-        };
-        let entries = items.iter().filter_map(|item| match &item.content {
-            Content::Map(entries) => Some(entries),
-            _ => None,
-        });
-        for (_, value) in entries
-            .flatten()
-            .filter(|(key, _)| key.text() == Some(ADD.name))
-        {
-            let next = format!("s{}", self.names.all_servers() + 1);
-            let name = value.text().unwrap_or_default();
-            if self.names.is_server(name) {
-                self.errors.error_with_help(
-                    value.span,
-                    format!("{name} is already a server"),
-                    format!("write add: {next}; to give {name} a new disk, write replace: {name}"),
-                );
-            } else if self.names.all_servers() >= MAX_SERVER_NAMES {
-                self.errors.error_with_help(
-                    value.span,
-                    format!("more than {MAX_SERVER_NAMES} servers"),
-                    "add fewer servers; replace: s2 gives an existing server a new disk",
-                );
-                return;
-            } else if name != next {
-                self.errors.error_with_help(
-                    value.span,
-                    format!("expected `{next}`, found {}", value.describe()),
-                    "add servers in numerical order, one per item",
-                );
-                self.names.added += 1;
-            } else {
-                self.names.added += 1;
-            }
+        } else if name != next {
+            let message = format!("expected `{next}`, found {}", value.describe());
+            let help = "add servers in numerical order, one per item";
+            reader.error(value.span, message, help);
+            names.added += 1;
+        } else {
+            names.added += 1;
         }
     }
+}
 
-    /// Rejects faults on servers that are not yet added, or already removed.
-    pub(super) fn check_servers_present(&mut self, faults: &[(SourceSpan, Fault)]) {
-        let changes: Vec<(&Fault, MembersChange, &str)> = faults
-            .iter()
-            .filter(|(_, fault)| fault.when.is_none())
-            .filter_map(|(_, fault)| match fault.spec.effect() {
-                FaultEffect::Members(change) => {
-                    Some((fault, change, first_name(fault.spec.nodes()?)?))
+/// Rejects faults on servers that are not yet added, or already removed.
+pub(super) fn check_servers_present(reader: &mut Reader, faults: &[(SourceSpan, Fault)]) {
+    let changes: Vec<(&Fault, MembersChange, &str)> = faults
+        .iter()
+        .filter(|(_, fault)| fault.when.is_none())
+        .filter_map(|(_, fault)| match fault.spec.effect() {
+            FaultEffect::Members(change) => Some((fault, change, first_name(fault.spec.nodes()?)?)),
+            _ => None,
+        })
+        .collect();
+    for (span, fault) in faults.iter().filter(|(_, fault)| fault.when.is_none()) {
+        let Some(NodeSelector::Named(names)) = fault.spec.nodes() else {
+            continue;
+        };
+        let absent = changes.iter().find(|(other, change, server)| {
+            other.id != fault.id
+                && names.iter().any(|name| name == server)
+                && match change {
+                    MembersChange::Add => fault.at < other.at,
+                    MembersChange::Remove => fault.last_injection_time() > other.at,
+                    MembersChange::Replace => false,
                 }
-                _ => None,
-            })
-            .collect();
-        for (span, fault) in faults.iter().filter(|(_, fault)| fault.when.is_none()) {
-            let Some(NodeSelector::Named(names)) = fault.spec.nodes() else {
-                continue;
+        });
+        if let Some((other, change, server)) = absent {
+            let at = format_duration(other.at);
+            let message = match change {
+                MembersChange::Add => format!("{server} is not added until {at}"),
+                _ => format!("{server} was removed at {at}"),
             };
-            let absent = changes.iter().find(|(other, change, server)| {
-                other.id != fault.id
-                    && names.iter().any(|name| name == server)
-                    && match change {
-                        MembersChange::Add => fault.at < other.at,
-                        MembersChange::Remove => fault.last_injection_time() > other.at,
-                        MembersChange::Replace => false,
-                    }
-            });
-            if let Some((other, change, server)) = absent {
-                let at = format_duration(other.at);
-                let message = match change {
-                    MembersChange::Add => format!("{server} is not added until {at}"),
-                    _ => format!("{server} was removed at {at}"),
-                };
-                let help = "the server must be a member when the fault fires: move the fault, or target another server";
-                self.errors.error_with_help(*span, message, help);
-            }
+            let help = "the server must be a member when the fault fires: move the fault, or target another server";
+            reader.error(*span, message, help);
         }
     }
 }

@@ -58,7 +58,7 @@ const PEERS: &str =
 
 /// The names that a description's templates can refer to.
 #[derive(Debug, Clone, Default)]
-pub(in crate::plan::lower) struct PlaceholderScope {
+pub(super) struct PlaceholderScope {
     /// The description's own lists.
     pub lists: Vec<String>,
     /// Names of the sidecar services.
@@ -99,7 +99,7 @@ impl PlaceholderScope {
 
 /// The use of a template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::plan::lower) enum TemplateKind {
+pub(super) enum TemplateKind {
     Command,
     /// A file's contents, where words in braces may be the program's own syntax.
     File,
