@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use clap::CommandFactory;
 use paxosctl::internal::Cli;
+use paxosctl_engine::workload::{Model, ModelExt};
 
 use crate::harness::{Kind, Need, Test, Tests, require};
 use crate::support::{Workdir, assert_no_processes, wait_for_exit};
@@ -364,6 +365,27 @@ fn table_of_fault_kinds_is_up_to_date() {
 fn table_of_reasons_is_up_to_date() {
     let table = paxosctl_engine::saved::result::ReasonCode::manual_table();
     expect_table("docs/troubleshooting.md", "reasons", &table);
+}
+
+#[apply(fast!)]
+fn tables_of_workloads_list_every_operation() {
+    for page in ["docs/concepts.md", "docs/plans.md"] {
+        let text = fs::read_to_string(root().join(page)).expect("a page");
+        let (_, table) = text
+            .split_once("| workload | operations |")
+            .expect("a table");
+        for model in Model::describable() {
+            let name = format!("`{}`", model.as_str());
+            let mut rows = table.lines().filter_map(|row| row.split_once(" | "));
+            let (_, listed) = rows
+                .find(|(names, _)| names.contains(&name))
+                .unwrap_or_else(|| panic!("{page} lacks {name}"));
+            for kind in model.spec().operations() {
+                let operation = format!("`{}", kind.as_str());
+                assert!(listed.contains(&operation), "{page}: {name} lacks {kind:?}");
+            }
+        }
+    }
 }
 
 /// Compares the text between the comments `marker` and `/marker` of a page with the `derived` table.

@@ -1,4 +1,4 @@
-//! The script with which `paxosctl system check` tests a workload on a healthy system.
+//! The script with which `paxosctl system check --try` tests a workload on a healthy system.
 
 use std::fmt;
 
