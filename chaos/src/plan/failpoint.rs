@@ -21,7 +21,7 @@ pub enum Failpoint {
 
 impl Failpoint {
     /// The entries of `when` that wait for it on a server.
-    pub fn entries(&self, server: &str) -> Vec<(&'static str, String)> {
+    pub(super) fn entries(&self, server: &str) -> Vec<(&'static str, String)> {
         let calls = |function| {
             (
                 "calls",
