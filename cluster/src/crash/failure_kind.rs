@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use paxosctl_engine::check::spec::CheckId;
+
 /// The category by which recovery failures are grouped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FailureKind {
@@ -19,7 +21,7 @@ pub enum FailureKind {
 impl FailureKind {
     /// Whether acknowledged writes were lost.
     pub fn is_loss(&self) -> bool {
-        matches!(self, FailureKind::Violated(check) if check == "lost")
+        matches!(self, FailureKind::Violated(check) if check == CheckId::Lost.name())
     }
 
     /// What crash states of this kind did, for a sentence about them.

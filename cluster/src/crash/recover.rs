@@ -172,7 +172,7 @@ impl<'a> RecoveryTester<'a> {
             report.map_or(Ok(()), |(check, message)| {
                 Err(wrong_data_error(
                     hosts,
-                    FailureKind::Violated(check.to_owned()),
+                    FailureKind::Violated(check.name().to_owned()),
                     &message,
                 ))
             })

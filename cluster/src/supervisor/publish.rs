@@ -1,4 +1,5 @@
-//! A TCP proxy from ports on the machine's loopback interface to the nodes of a cluster.
+//! A TCP proxy from ports on the machine's loopback interface to the nodes of a cluster. The ports are bound only to loopback, and
+//! listen only while their servers do.
 //!
 //! The proxy connects from a host of its own, so its packets cross the switch like those of any client, and link faults
 //! apply to them. A reset is passed on as a reset, and a connection attempt into a partition hangs.

@@ -1,4 +1,5 @@
-//! Detects that commands can no longer find a supervisor, because its state was deleted or replaced.
+//! Detects that commands can no longer find a supervisor, because its state was deleted or replaced. Such a supervisor stops, and
+//! removes no files.
 
 use std::fs;
 use std::io::{self, ErrorKind};

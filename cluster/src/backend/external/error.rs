@@ -6,7 +6,6 @@ use std::time::Duration;
 use paxosctl_engine::system::RequiredProgram;
 use paxosctl_hosts::HostError;
 
-use super::host::ExecResult;
 use crate::backend::common::programs::missing_text;
 use crate::exit::Failure;
 
@@ -27,11 +26,12 @@ pub enum StartError {
     Image(Box<Failure>),
     #[error("{}: {}", .0.display(), .1)]
     File(PathBuf, #[source] std::io::Error),
-    #[error("{node}: {step} failed ({}){}", .done.status, quoted(&tail(.done)))]
+    #[error("{node}: {step} failed ({status}){}", quoted(.last_lines))]
     Step {
         node: String,
         step: &'static str,
-        done: ExecResult,
+        status: String,
+        last_lines: Vec<String>,
     },
     #[error("{node} exited before it was ready ({status}){}{}", quoted(.last_lines), help_suffix(*.help))]
     Ended {
@@ -61,11 +61,6 @@ fn after_suffix(within: Duration) -> String {
         0 => String::new(),
         seconds => format!(" after {seconds} s"),
     }
-}
-
-fn tail(done: &ExecResult) -> Vec<String> {
-    let lines: Vec<String> = done.printed.lines().map(str::to_owned).collect();
-    lines[lines.len().saturating_sub(LAST_LINES)..].to_vec()
 }
 
 /// Formats a program's last output as quoted lines, sanitized for a terminal.

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
+use paxosctl_engine::check::spec::CheckId;
 use paxosctl_engine::plan::{self, Cluster, Plan};
 use paxosctl_engine::saved::record::UnmatchedAnswer;
 use paxosctl_engine::system::{Description, System};
@@ -193,7 +194,7 @@ impl SmokeCluster {
         &mut self,
         plan: &Plan,
         marks: &LogMarks,
-    ) -> Option<(&'static str, String)> {
+    ) -> Option<(CheckId, String)> {
         self.system.lifecycle.collect_exits(
             &mut self.system.nodes,
             &mut self.system.faults,

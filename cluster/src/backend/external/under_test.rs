@@ -347,7 +347,6 @@ impl ExternalBackend {
         {
             return;
         }
-
         let keys = load.work.as_ref().map_or(10, |work| work.keys);
         if self.nodes.map().workload.has_keys() {
             for key in 0..keys {

@@ -148,7 +148,7 @@ impl ClientPool {
         let index = name.trim_start_matches("load").parse::<u64>().unwrap_or(1) - 1;
         let mut generated =
             RunningLoad::new(load, nodes.map().workload, (index, self.loads), monotonic());
-        if nodes.map().description.is_sharded() {
+        if nodes.description().is_sharded() {
             generated.name_keys();
         }
         if nodes.map().claim().allows_stale_reads() {

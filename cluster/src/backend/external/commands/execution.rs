@@ -82,6 +82,15 @@ enum Ending {
     NotStarted(String),
 }
 
+/// An execution that has ended, or could not begin.
+struct EndedExecution {
+    entry: usize,
+    attempt: Attempt,
+    began: Duration,
+    ending: Ending,
+    output: String,
+}
+
 impl Commands {
     /// Begins an execution. Its host must be up.
     pub(super) fn launch(
@@ -105,8 +114,14 @@ impl Commands {
                 began,
             }),
             Err(error) => {
-                let ending = Ending::NotStarted(error.to_string());
-                self.end_execution(entry, attempt, began, ending, "", nodes, journal);
+                let ended = EndedExecution {
+                    entry,
+                    attempt,
+                    began,
+                    ending: Ending::NotStarted(error.to_string()),
+                    output: String::new(),
+                };
+                self.end_execution(&ended, nodes, journal);
             }
         }
     }
@@ -122,7 +137,7 @@ impl Commands {
         }
     }
 
-    fn report_command(&mut self, entry: usize, has_ended: bool, journal: &mut Journal) {
+    fn report_command(&self, entry: usize, has_ended: bool, journal: &mut Journal) {
         let name = self.entries[entry].command.name.clone();
         let event = CommandEvent { name, has_ended };
         journal.push(Observation::Command(event));
@@ -199,17 +214,15 @@ impl Commands {
                 Some(ending) => {
                     let entry = self.running[index].entry;
                     self.sample_answers_around(entry, nodes, journal);
-                    let ended = self.running.remove(index);
-                    let output = ended.exec.output().join("\n");
-                    self.end_execution(
+                    let execution = self.running.remove(index);
+                    let ended = EndedExecution {
                         entry,
-                        ended.attempt,
-                        ended.began,
+                        attempt: execution.attempt,
+                        began: execution.began,
                         ending,
-                        &output,
-                        nodes,
-                        journal,
-                    );
+                        output: execution.exec.output().join("\n"),
+                    };
+                    self.end_execution(&ended, nodes, journal);
                 }
             }
         }
@@ -247,21 +260,13 @@ impl Commands {
         })
     }
 
-    fn end_execution(
-        &mut self,
-        index: usize,
-        attempt: Attempt,
-        began: Duration,
-        ending: Ending,
-        output: &str,
-        nodes: &Nodes,
-        journal: &mut Journal,
-    ) {
+    fn end_execution(&mut self, ended: &EndedExecution, nodes: &Nodes, journal: &mut Journal) {
+        let (index, attempt, began) = (ended.entry, &ended.attempt, ended.began);
         paxosctl_sim::guest::tick();
         self.report_command(index, true, journal);
-        let is_stopped = matches!(ending, Ending::Stopped);
-        let is_cut = is_stopped || matches!(ending, Ending::Cut(_));
-        let failure = self.describe_failure(index, &attempt, began, ending, output, nodes, journal);
+        let is_stopped = matches!(ended.ending, Ending::Stopped);
+        let is_cut = is_stopped || matches!(ended.ending, Ending::Cut(_));
+        let failure = self.describe_failure(ended, nodes, journal);
         let (now, at_us, origin) = (monotonic(), journal.now_us(), journal.origin());
         let outcome = match &failure {
             None => Outcome::Ok,
@@ -290,8 +295,8 @@ impl Commands {
         {
             let status = failure.as_ref().map_or("exit 0", |failure| &failure.status);
             let text = format!(
-                "{output}\npaxosctl: {} ended: {status}\n",
-                entry.command.name
+                "{}\npaxosctl: {} ended: {status}\n",
+                ended.output, entry.command.name
             );
             log.write(text.trim_start_matches('\n').as_bytes());
         }
@@ -347,15 +352,12 @@ impl Commands {
     /// `None` for a success.
     fn describe_failure(
         &self,
-        index: usize,
-        attempt: &Attempt,
-        began: Duration,
-        ending: Ending,
-        output: &str,
+        ended: &EndedExecution,
         nodes: &Nodes,
         journal: &Journal,
     ) -> Option<CommandFailure> {
-        let command = &self.entries[index].command;
+        let (attempt, ending, output) = (&ended.attempt, &ended.ending, &ended.output);
+        let command = &self.entries[ended.entry].command;
         // A check may succeed only because a program that it runs has printed nothing.
         let is_vacuous =
             matches!(command.role, CommandRole::Check(_)) && output.lines().any(lacks_program);
@@ -364,22 +366,22 @@ impl Commands {
         }
         let output = String::from_utf8_lossy(&without_escapes(output.as_bytes())).into_owned();
         let mut lines = Vec::from_iter(output.lines().filter(|line| !line.trim().is_empty()));
-        let hint = match &ending {
+        let hint = match ending {
             Ending::Exited(status) => {
-                test_fault(command, &nodes.map().description.here, status, &lines)
+                test_fault(command, &nodes.description().here, status, &lines)
             }
             _ => None,
         };
         let (kind, status) = match ending {
             Ending::Stopped => (FailureKind::Undecided, "stopped at the end".to_owned()),
-            Ending::Cut(reason) => (FailureKind::Undecided, reason.to_owned()),
-            Ending::NotStarted(error) => (FailureKind::NotStarted, crate::redact::mask(&error)),
+            Ending::Cut(reason) => (FailureKind::Undecided, reason.to_string()),
+            Ending::NotStarted(error) => (FailureKind::NotStarted, crate::redact::mask(error)),
             Ending::Exited(status) if hint.is_some() => {
                 lines.extend(hint.as_deref());
                 (FailureKind::NotStarted, status.to_string())
             }
             Ending::Exited(status) => {
-                let kind = meaning(&command.role, &status, attempt.is_last);
+                let kind = meaning(&command.role, status, attempt.is_last);
                 (kind, status.to_string())
             }
         };
@@ -388,7 +390,7 @@ impl Commands {
         Some(CommandFailure {
             name: command.name.clone(),
             kind,
-            began_us: micros(began.saturating_sub(journal.origin())),
+            began_us: micros(ended.began.saturating_sub(journal.origin())),
             status,
             output: last_lines.iter().map(|line| message(line)).collect(),
             failed_tests: reports.map(Reports::failed_tests).unwrap_or_default(),

@@ -55,7 +55,7 @@ impl Commands {
     }
 
     pub(super) fn create_hosts(&mut self, plan: &Plan, nodes: &Nodes) -> Result<(), StartError> {
-        let description = &nodes.map().description;
+        let description = nodes.description();
         let containers = description.commands.containers();
         for (index, name) in host_names(plan).iter().enumerate() {
             let mut spec = ServerSpec::default();
@@ -80,13 +80,13 @@ impl Commands {
 
     pub(super) fn place_of(&self, settings: &CommandSettings, nodes: &Nodes) -> Place {
         if let Some(node) = &settings.node {
-            let spec = nodes.map().description.server_spec(node);
+            let spec = nodes.description().server_spec(node);
             return Place {
                 host: node.clone(),
                 is_in_image: spec.container.image.is_some(),
             };
         }
-        let containers = nodes.map().description.commands.containers();
+        let containers = nodes.description().commands.containers();
         let index = containers
             .iter()
             .position(|own| **own == settings.container);

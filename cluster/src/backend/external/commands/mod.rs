@@ -128,7 +128,7 @@ impl Commands {
     /// # Errors
     /// A host cannot be created, or a command cannot start.
     pub fn prepare(&mut self, plan: &Plan, seed: u64, nodes: &mut Nodes) -> Result<(), StartError> {
-        let described = nodes.map().description.commands.clone();
+        let described = nodes.description().commands.clone();
         if described.is_empty() {
             return Ok(());
         }
@@ -182,7 +182,7 @@ impl Commands {
         let loads = self.select(|role| role.is_load() || is_template);
         let hosts = loads.iter().map(|&index| &self.entries[index].place.host);
         let is_server = |host: &String| nodes.map().is_server(host);
-        let is_sidecar = |host: &String| nodes.map().description.sidecars.contains_key(host);
+        let is_sidecar = |host: &String| nodes.description().sidecars.contains_key(host);
         if loads.is_empty()
             || hosts
                 .clone()
@@ -212,11 +212,10 @@ impl Commands {
 fn check_program(command: &TestCommand, place: &Place, nodes: &Nodes) -> Result<(), StartError> {
     let program = command.run.0.first().map_or("", String::as_str);
     let file = nodes
-        .map()
-        .description
+        .description()
         .program(program.trim_start_matches("{here}/"));
     let is_file = program.contains('/') && !file.contains('{') && !place.is_in_image;
-    if !is_file || is_program(&nodes.map().description.here.join(&file)) {
+    if !is_file || is_program(&nodes.description().here.join(&file)) {
         return Ok(());
     }
     Err(StartError::Description(format!(

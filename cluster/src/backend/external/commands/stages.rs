@@ -24,6 +24,22 @@ const MAX_PAUSE: Duration = Duration::from_secs(2);
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Commands {
+    /// The setup commands in their order, each with its index and its name.
+    pub fn setup_commands(&self) -> Vec<(usize, String)> {
+        let indexes = self.select(|role| *role == CommandRole::Setup).into_iter();
+        Vec::from_iter(indexes.map(|index| (index, sanitize(&self.entries[index].command.name))))
+    }
+
+    pub fn begin_setup(&mut self, index: usize, nodes: &mut Nodes, journal: &mut Journal) {
+        self.launch(index, Attempt::default(), nodes, journal);
+    }
+
+    /// The result of a setup command, once it has ended.
+    pub fn setup_result(&self, index: usize) -> Option<Result<(), &CommandFailure>> {
+        let failure = self.entries[index].tally.last_failure.as_ref();
+        self.running.is_empty().then(|| failure.map_or(Ok(()), Err))
+    }
+
     /// Advances a stage, and returns what it waits for. `is_late` says whether its time limit has passed, and
     /// `are_members_able` whether the plan has left every member able to work.
     pub fn advance_stage(
@@ -280,21 +296,5 @@ impl Commands {
             self.launch(index, attempt, nodes, journal);
         }
         Some(awaited)
-    }
-
-    /// The setup commands in their order, each with its index and its name.
-    pub fn setup_commands(&self) -> Vec<(usize, String)> {
-        let indexes = self.select(|role| *role == CommandRole::Setup).into_iter();
-        Vec::from_iter(indexes.map(|index| (index, sanitize(&self.entries[index].command.name))))
-    }
-
-    pub fn begin_setup(&mut self, index: usize, nodes: &mut Nodes, journal: &mut Journal) {
-        self.launch(index, Attempt::default(), nodes, journal);
-    }
-
-    /// The result of a setup command, once it has ended.
-    pub fn setup_result(&self, index: usize) -> Option<Result<(), &CommandFailure>> {
-        let failure = self.entries[index].tally.last_failure.as_ref();
-        self.running.is_empty().then(|| failure.map_or(Ok(()), Err))
     }
 }

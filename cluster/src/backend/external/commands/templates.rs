@@ -79,7 +79,7 @@ impl Commands {
                 Vec::from_iter(entries.filter_map(|entry| entry.file_name().into_string().ok()))
             };
             place.is_in_image = false;
-            let dir = PathBuf::from_iter(nodes.map().description.here.join(dir).components());
+            let dir = PathBuf::from_iter(nodes.description().here.join(dir).components());
             find(&dir, (&place, templates), &list, &mut found);
             return found;
         }

@@ -52,7 +52,7 @@ impl Addresses {
     ) {
         let mut faults = Vec::new();
         for index in 0..nodes.servers().len() {
-            let name = nodes.servers()[index].name.clone();
+            let name = nodes.server(index).name.clone();
             let rules = tables.rules(&name).to_vec();
             for rule in &rules {
                 if rule.what == HostFault::Address(AddressFault::Change)
@@ -88,11 +88,11 @@ impl Addresses {
         let address = nth_address(NEW_BLOCK, self.changes % NEW_ADDRESSES);
         self.changes += 1;
         let at_us = journal.now_us();
-        let previous = nodes.map().address(&nodes.servers()[index].name);
+        let previous = nodes.map().address(&nodes.server(index).name);
         self.previous
             .extend(previous.map(|previous| (index, previous)));
         nodes.set_address(index, address);
-        let server = &mut nodes.servers_mut()[index];
+        let server = nodes.server_mut(index);
         journal.circumstances_mut().new_addresses.push(NewAddress {
             at_us,
             server: server.name.clone(),
@@ -168,7 +168,7 @@ fn record_address_hits(
     tables: &HostFaultTables,
     journal: &mut Journal,
 ) {
-    let earlier = nodes.servers()[index].fault_hits.get(rule).copied();
+    let earlier = nodes.server(index).fault_hits.get(rule).copied();
     let hit = FaultHit {
         generation: tables.generation(),
         rule: rule.to_owned(),
@@ -177,7 +177,7 @@ fn record_address_hits(
         kills: false,
     };
     report_hits(
-        &mut nodes.servers_mut()[index],
+        nodes.server_mut(index),
         vec![hit],
         journal.now_us(),
         tables,

@@ -8,7 +8,7 @@ use crate::backend::external::nodes::Nodes;
 
 /// Records and returns the programs of a server that keep the true time, if there are any.
 fn survey_clock(place: usize, nodes: &mut Nodes, journal: &mut Journal) -> Option<ClockGaps> {
-    let server = &mut nodes.servers_mut()[place];
+    let server = nodes.server_mut(place);
     let coverage = server.sandbox.host.clock_coverage();
     if coverage.gaps.is_empty() {
         return None;
@@ -26,7 +26,7 @@ pub fn survey_changed_clocks(
 ) -> Vec<NodeChange> {
     let mut gaps = Vec::new();
     for place in 0..nodes.servers().len() {
-        let name = &nodes.servers()[place].name;
+        let name = &nodes.server(place).name;
         let is_set =
             |change: &NodeChange| matches!(change, NodeChange::Clock { node, .. } if node == name);
         if changes.iter().any(is_set)
@@ -44,7 +44,7 @@ pub fn survey_changed_clocks(
 /// Surveys the clocks that the plan skews for the whole run.
 pub fn survey_initial_skews(nodes: &mut Nodes, journal: &mut Journal) {
     for place in 0..nodes.servers().len() {
-        if nodes.servers()[place].clock.has_initial_skew() {
+        if nodes.server(place).clock.has_initial_skew() {
             survey_clock(place, nodes, journal);
         }
     }

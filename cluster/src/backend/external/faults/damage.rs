@@ -24,7 +24,7 @@ pub fn take_offline(
     let index = nodes
         .server_index(name)
         .map_err(|_| NodeChange::never_started(name))?;
-    let server = &nodes.servers()[index];
+    let server = nodes.server(index);
     if server.is_up(None) && !server.sandbox.is_stopping() {
         return Err(NodeChange::noop(name, "it is up"));
     }
@@ -34,7 +34,7 @@ pub fn take_offline(
         .storage_mut()
         .before_disk_fault(index, nodes, journal);
     // Ending the host discards its page cache.
-    nodes.servers_mut()[index].sandbox.power_off();
+    nodes.server_mut(index).sandbox.power_off();
     Ok(disk)
 }
 

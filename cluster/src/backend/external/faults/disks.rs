@@ -35,7 +35,6 @@ impl Faults {
             }
         }
         let names = self.tables.replace(rules);
-
         let generation = self.tables.generation();
         let mut changes = Vec::new();
         for node in names {
@@ -44,7 +43,7 @@ impl Faults {
                 changes.push(NodeChange::never_started(&node));
                 continue;
             };
-            let server = &mut nodes.servers_mut()[index];
+            let server = nodes.server_mut(index);
             let clock = server.clock.set(&table.rules, &mut server.sandbox.host);
             let is_of_clock = clock.is_some();
             changes.extend(clock.map(|set| set.change(&node, generation)));
@@ -70,7 +69,7 @@ impl Faults {
             }
             self.record_hits(index, ended, nodes, monitors, journal);
             // A rule that returns counts from zero. Its entry stays, because the process may crash from it later.
-            let counted = nodes.servers_mut()[index].fault_hits.iter_mut();
+            let counted = nodes.server_mut(index).fault_hits.iter_mut();
             let over = counted.filter(|(rule, _)| !rules.contains(rule));
             over.for_each(|(_, hits)| *hits = 0);
             if !is_of_clock {
@@ -87,7 +86,7 @@ impl Faults {
     /// Resets a restarting server's disk faults: lasting rules start over, and one-shot rules end. A hang stays as it is, because
     /// it may hold the calls of the server's other processes.
     pub(super) fn reset_disk_faults(&mut self, index: usize, nodes: &mut Nodes) {
-        let server = &mut nodes.servers_mut()[index];
+        let server = nodes.server_mut(index);
         self.tables.process_started(&server.name);
         let table = self.tables.table(&server.name);
         let rules = self.tables.rules(&server.name);
@@ -114,7 +113,7 @@ impl Faults {
         journal: &mut Journal,
     ) {
         for index in 0..nodes.servers().len() {
-            let server = &nodes.servers()[index];
+            let server = nodes.server(index);
             if let Some(disk) = &server.disk {
                 if self.tables.rules(&server.name).iter().any(is_hang) {
                     let proc = format!("/proc/{}/root/proc", server.sandbox.host.init_pid());
@@ -122,9 +121,10 @@ impl Faults {
                 }
                 let strikes = disk.strikes();
                 self.record_hits(index, strikes, nodes, monitors, journal);
-                let is_healed = !self.has_disk_error(&nodes.servers()[index]);
-                if nodes.servers_mut()[index].disk_recovery.advance(is_healed) {
-                    nodes.servers_mut()[index].skip_output(None);
+                let is_healed = !self.has_disk_error(nodes.server(index));
+                let server = nodes.server_mut(index);
+                if server.disk_recovery.advance(is_healed) {
+                    server.skip_output(None);
                 }
             }
         }
@@ -140,14 +140,14 @@ impl Faults {
     ) {
         let at_us = journal.now_us();
         if strikes.iter().any(|hit| hit.kills) {
-            nodes.servers_mut()[index].sandbox.host.disconnect();
+            nodes.server_mut(index).sandbox.host.disconnect();
             monitors.before_exit(index, nodes, journal);
             monitors
                 .storage_mut()
                 .before_disk_fault(index, nodes, journal);
         }
         report_hits(
-            &mut nodes.servers_mut()[index],
+            nodes.server_mut(index),
             strikes,
             at_us,
             &self.tables,
@@ -187,17 +187,18 @@ impl Faults {
         ended: &UnexpectedExit,
         nodes: &mut Nodes,
     ) -> Option<Observation> {
+        let server = nodes.server(index);
         // A membership change is a likelier cause than a fault that has been healed.
-        if nodes.is_absent(&nodes.servers()[index].name)
+        if nodes.is_absent(&server.name)
             && ended.status.crash(&ended.last_lines) == Some(Crash::Fault)
-            && !self.has_disk_error(&nodes.servers()[index])
+            && !self.has_disk_error(server)
         {
             return None;
         }
-        if !self.is_explained_by_fault(&nodes.servers()[index], ended) {
+        if !self.is_explained_by_fault(server, ended) {
             return None;
         }
-        let server = &mut nodes.servers_mut()[index];
+        let server = nodes.server_mut(index);
         let struck: Vec<String> = server.fault_hits.keys().cloned().collect();
         let fell = self
             .tables

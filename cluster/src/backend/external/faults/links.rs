@@ -61,7 +61,7 @@ impl LinkFaults {
         }
         for index in 0..nodes.servers().len() {
             let is_starting = nodes.is_starting(index);
-            let server = &mut nodes.servers_mut()[index];
+            let server = nodes.server_mut(index);
             if is_starting && !server.has_used_network {
                 server.has_used_network = has_sockets(server.sandbox.host.init_pid());
             }
@@ -81,7 +81,7 @@ impl LinkFaults {
         let deltas = self.hits.deltas(nodes.network().hits(), journal.now_us());
         let is_offline = |name: &str| {
             nodes.server_index(name).is_ok_and(|index| {
-                nodes.is_starting(index) && !nodes.servers()[index].has_used_network
+                nodes.is_starting(index) && !nodes.server(index).has_used_network
             })
         };
         for mut hits in deltas {

@@ -11,6 +11,7 @@ use paxosctl_sim::guest;
 use paxosctl_text::message;
 
 use super::sandbox::{CommandHandle, Sandbox};
+use crate::backend::external::error::{LAST_LINES, StartError};
 use crate::clients::login::mask_output;
 use crate::clock::monotonic;
 
@@ -59,6 +60,17 @@ impl ExecResult {
             answer: last_line(&printed),
             printed: mask_output(&printed),
             is_success: status.is_success(),
+        }
+    }
+
+    /// The error of a start whose step this command was.
+    pub fn step_error(&self, node: &str, step: &'static str) -> StartError {
+        let lines = Vec::from_iter(self.printed.lines().map(str::to_owned));
+        StartError::Step {
+            node: node.to_owned(),
+            step,
+            status: self.status.clone(),
+            last_lines: lines[lines.len().saturating_sub(LAST_LINES)..].to_vec(),
         }
     }
 

@@ -2,6 +2,8 @@
 //!
 //! The fault state is kept here and nowhere else. Only this type pauses and resumes the host, so the two cannot
 //! disagree, and a new host starts with a new state.
+//!
+//! A command that times out or is abandoned ends with all its processes.
 
 use std::collections::BTreeMap;
 use std::os::fd::BorrowedFd;

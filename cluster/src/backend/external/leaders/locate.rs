@@ -104,14 +104,12 @@ impl Leaders {
             Some(ServerQuery::Leader(name)) => {
                 group(name).and_then(|group| self.ask_group(&group, nodes))
             }
-            Some(ServerQuery::KeyLeader(key)) => {
-                match nodes.map().description.leader_command(key) {
-                    Some(command) => {
-                        self.ask_leader(command, None, Some(key.clone()), &client_servers, nodes)
-                    }
-                    None => Err("there is no leader probe".to_owned()),
+            Some(ServerQuery::KeyLeader(key)) => match nodes.description().leader_command(key) {
+                Some(command) => {
+                    self.ask_leader(command, None, Some(key.clone()), &client_servers, nodes)
                 }
-            }
+                None => Err("there is no leader probe".to_owned()),
+            },
         };
         self.add_probe(search, query.map(ServerQuery::unknown))
     }
@@ -191,7 +189,7 @@ impl Leaders {
             asked.truncate(1);
         }
         let starting = (0..nodes.servers().len()).filter(|&index| nodes.is_starting(index));
-        let starting = starting.map(|index| nodes.servers()[index].name.clone());
+        let starting = starting.map(|index| nodes.server(index).name.clone());
         let mut round = LeaderRound {
             command,
             group,
@@ -310,7 +308,7 @@ pub fn is_answered_by_tracker(query: &ServerQuery, nodes: &Nodes) -> bool {
 }
 
 fn role_probe(group: &Group, nodes: &Nodes) -> Option<Command> {
-    nodes.map().description.role(&group.role)?.leader
+    nodes.description().role(&group.role)?.leader
 }
 
 /// Starts the probe for one server, in a host that no fault affects.

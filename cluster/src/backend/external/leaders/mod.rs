@@ -95,14 +95,7 @@ impl Leaders {
     /// Advances the tracker, and reports a change of leader. Returns whether there was one.
     pub fn poll(&mut self, nodes: &Nodes, journal: &mut Journal) -> bool {
         if let Some(tracker) = &mut self.tracker {
-            // Until a server is ready, even its own answer may come from the files of its previous life.
-            for (index, server) in nodes.servers().iter().enumerate() {
-                if server.restarts > 0 && !nodes.is_starting(index) {
-                    tracker.update_trust(server, nodes.map(), &self.evidence);
-                }
-            }
-            tracker.poll_queries(nodes.map(), &mut self.evidence);
-            tracker.count_votes(nodes.servers(), &mut self.evidence);
+            tracker.poll(nodes, &mut self.evidence);
             if let Some(server) = &tracker.pending {
                 self.terms.doubt(server);
             }
@@ -148,11 +141,8 @@ impl Leaders {
     /// Advances the tracking of the groups' leaders, which yields its host to the probes on demand.
     pub fn poll_roles(&mut self, nodes: &Nodes, journal: &mut Journal) {
         let is_host_free = journal.began_at().is_some() && self.probes.jobs.is_empty();
-        let host = if is_host_free {
-            self.prober.as_mut()
-        } else {
-            None
-        };
-        self.roles.poll(host, nodes, journal);
+        let host = self.prober.as_mut();
+        self.roles
+            .poll(if is_host_free { host } else { None }, nodes, journal);
     }
 }

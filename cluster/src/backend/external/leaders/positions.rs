@@ -53,7 +53,7 @@ impl PositionRound {
     /// The most advanced server that still runs, once all have answered or the time is over.
     pub(super) fn poll(&mut self, nodes: &mut Nodes) -> Option<Result<String, String>> {
         self.queries
-            .retain(|query| nodes.is_running(&nodes.servers()[query.index].name));
+            .retain(|query| nodes.is_running(&nodes.server(query.index).name));
         for query in self
             .queries
             .iter_mut()
@@ -80,7 +80,7 @@ impl PositionRound {
             .filter_map(|query| Some((query.position?, Reverse(query.index))));
         let best = known
             .max()
-            .map(|(_, Reverse(index))| nodes.servers()[index].name.clone());
+            .map(|(_, Reverse(index))| nodes.server(index).name.clone());
         Some(best.ok_or_else(|| NO_POSITION.to_owned()))
     }
 }

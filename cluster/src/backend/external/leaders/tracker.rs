@@ -11,6 +11,7 @@ use super::query::LeaderQuery;
 use crate::backend::external::error::StartError;
 use crate::backend::external::host::Sandbox;
 use crate::backend::external::node_map::{NodeMap, OBSERVER};
+use crate::backend::external::nodes::Nodes;
 use crate::backend::external::server::Server;
 use crate::clock::monotonic;
 
@@ -70,8 +71,19 @@ impl LeaderTracker {
         })
     }
 
+    pub fn poll(&mut self, nodes: &Nodes, evidence: &mut LeaderEvidence) {
+        // Until a server is ready, even its own answer may come from the files of its previous life.
+        for (index, server) in nodes.servers().iter().enumerate() {
+            if server.restarts > 0 && !nodes.is_starting(index) {
+                self.update_trust(server, nodes.map(), evidence);
+            }
+        }
+        self.poll_queries(nodes.map(), evidence);
+        self.count_votes(nodes.servers(), evidence);
+    }
+
     /// Discards the answers from before a server's restart, and later those from before its votes count again.
-    pub fn update_trust(&mut self, server: &Server, map: &NodeMap, evidence: &LeaderEvidence) {
+    fn update_trust(&mut self, server: &Server, map: &NodeMap, evidence: &LeaderEvidence) {
         let Server { name, restarts, .. } = server;
         let known = self
             .restarted
@@ -103,7 +115,7 @@ impl LeaderTracker {
         }
     }
 
-    pub fn poll_queries(&mut self, map: &NodeMap, evidence: &mut LeaderEvidence) {
+    fn poll_queries(&mut self, map: &NodeMap, evidence: &mut LeaderEvidence) {
         let pause = QUERY_INTERVAL * self.queries.len() as u32;
         let mut changed = false;
         for query in &mut self.queries {
@@ -132,7 +144,7 @@ impl LeaderTracker {
         }
     }
 
-    pub fn count_votes(&mut self, servers: &[Server], evidence: &mut LeaderEvidence) {
+    fn count_votes(&mut self, servers: &[Server], evidence: &mut LeaderEvidence) {
         let is_up = |name: &&str| servers.iter().any(|it| it.name == *name && it.is_up(None));
         let trust = |name: &str| self.restarted.get(name).map_or(Trust::Full, |it| it.trust);
         let votes = self.queries.iter().filter_map(|it| it.vote().server());

@@ -63,8 +63,8 @@ impl AllowedExits {
         journal: &mut Journal,
     ) -> bool {
         let (now, at_us) = (journal.now(), journal.now_us());
-        let is_absent = nodes.is_absent(&nodes.servers()[index].name);
-        let server = &mut nodes.servers_mut()[index];
+        let is_absent = nodes.is_absent(&nodes.server(index).name);
+        let server = nodes.server_mut(index);
         if !exit.is_announced
             || journal.began_at().is_none()
             || is_absent
@@ -164,7 +164,7 @@ impl AllowedExits {
     ) -> bool {
         let now = journal.now();
         let is_watched = |(index, record): (&usize, &ExitRecord)| {
-            let server = &nodes.servers()[*index];
+            let server = nodes.server(*index);
             let is_away = nodes.is_starting(*index)
                 || self
                     .pending

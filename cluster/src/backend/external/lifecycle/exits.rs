@@ -56,25 +56,20 @@ impl Lifecycle {
             }
         }
         for index in 0..nodes.servers().len() {
-            for exit in std::mem::take(&mut nodes.servers_mut()[index].shutdown_crashes) {
-                let crash = unexcused_crash(index, exit, None, nodes, faults, monitors, journal);
+            for exit in std::mem::take(&mut nodes.server_mut(index).shutdown_crashes) {
+                faults.poll_disks(nodes, monitors, journal);
+                let crash = unexcused_crash(index, exit, None, nodes, faults, journal);
                 journal.circumstances_mut().shutdown_crashes.extend(crash);
             }
-            let host = &mut nodes.servers_mut()[index].sandbox.host;
+            let host = &mut nodes.server_mut(index).sandbox.host;
             journal.circumstances_mut().has_unobserved_children |= !host.observes_children();
             for crash in host.take_child_crashes() {
-                if journal.circumstances_mut().child_crashes.len() < MAX_CHILD_CRASHES
-                    && let Some(exit) = nodes.servers()[index].child_exit(&crash)
+                if journal.circumstances().child_crashes.len() < MAX_CHILD_CRASHES
+                    && let Some(exit) = nodes.server(index).child_exit(&crash)
                 {
-                    let crash = unexcused_crash(
-                        index,
-                        exit,
-                        Some(mask(&crash.name)),
-                        nodes,
-                        faults,
-                        monitors,
-                        journal,
-                    );
+                    faults.poll_disks(nodes, monitors, journal);
+                    let child = Some(mask(&crash.name));
+                    let crash = unexcused_crash(index, exit, child, nodes, faults, journal);
                     journal.circumstances_mut().child_crashes.extend(crash);
                 }
             }
@@ -92,14 +87,12 @@ impl Lifecycle {
         interrupt: &Interrupt,
     ) {
         let (end_us, deadline) = (journal.now_us(), monotonic() + FINAL_STOP_TIMEOUT);
-        let earlier = journal.circumstances_mut().shutdown_crashes.len();
+        let earlier = journal.circumstances().shutdown_crashes.len();
         let running = nodes.servers().iter().filter(|server| server.is_up(None));
         let running = Vec::from_iter(running.map(|server| server.name.clone()));
-
-        nodes
-            .servers_mut()
-            .iter_mut()
-            .for_each(|server| server.stop(None));
+        for server in nodes.servers_mut() {
+            server.stop(None);
+        }
         let mut is_over = false;
         while !is_over {
             is_over = monotonic() >= deadline
@@ -111,10 +104,8 @@ impl Lifecycle {
             std::thread::sleep(FINAL_STOP_TICK);
             self.collect_exits(nodes, faults, monitors, journal);
         }
-        let mut crashes = journal
-            .circumstances_mut()
-            .shutdown_crashes
-            .split_off(earlier);
+        let recorded = journal.circumstances_mut();
+        let mut crashes = recorded.shutdown_crashes.split_off(earlier);
         // No plan has asked a server to survive the loss of a peer, and some abort by design then.
         let has_left_in_order = |server: &mut Server| {
             !crashes
@@ -132,11 +123,9 @@ impl Lifecycle {
                 ExitStatus::parse(&crash.status).crash(&crash.last_lines) == Some(Crash::Fault)
             });
         }
-        circumstances.shutdown_crashes =
-            std::mem::take(&mut journal.circumstances_mut().shutdown_crashes);
+        circumstances.shutdown_crashes = std::mem::take(&mut recorded.shutdown_crashes);
         circumstances.shutdown_crashes.append(&mut crashes);
-        circumstances.child_crashes =
-            std::mem::take(&mut journal.circumstances_mut().child_crashes);
+        circumstances.child_crashes = std::mem::take(&mut recorded.child_crashes);
         for crash in circumstances
             .shutdown_crashes
             .iter_mut()
@@ -148,24 +137,24 @@ impl Lifecycle {
 }
 
 /// The record of a crash during a stop or in a child, unless a disk error, `may_exit` or a membership change explains it.
+/// Poll the disks first.
 fn unexcused_crash(
     index: usize,
     exit: UnexpectedExit,
     child: Option<String>,
-    nodes: &mut Nodes,
-    faults: &mut Faults,
-    monitors: &mut Monitors,
-    journal: &mut Journal,
+    nodes: &Nodes,
+    faults: &Faults,
+    journal: &Journal,
 ) -> Option<ProcessCrash> {
-    faults.poll_disks(nodes, monitors, journal);
+    let server = nodes.server(index);
     let is_abort = exit.status.crash(&exit.last_lines) == Some(Crash::Abort);
-    let is_absent = nodes.is_absent(&nodes.servers()[index].name);
+    let is_absent = nodes.is_absent(&server.name);
     // A stop or a membership change is a likelier cause of a memory error than a fault that has been healed.
     let may_follow_heal = is_abort || (child.is_some() && !is_absent);
     let is_excused = exit.is_announced
         || (is_abort && is_absent)
-        || faults.has_disk_error(&nodes.servers()[index])
-        || (may_follow_heal && faults.is_explained_by_fault(&nodes.servers()[index], &exit));
+        || faults.has_disk_error(server)
+        || (may_follow_heal && faults.is_explained_by_fault(server, &exit));
     (!is_excused).then(|| ProcessCrash {
         at_us: journal.now_us(),
         node: exit.node,

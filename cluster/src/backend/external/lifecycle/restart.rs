@@ -72,7 +72,6 @@ impl Restart {
         journal: &mut Journal,
     ) -> Result<Progress, StartError> {
         let (node, process) = split_name(name);
-
         nodes.poll_stopping();
         if nodes
             .node_mut(node)
@@ -90,7 +89,7 @@ impl Restart {
             return Err(StartError::Description("no action has added it yet".into()));
         }
         let next = match self {
-            Restart::AwaitingExit if nodes.servers()[index].is_up(process) => {
+            Restart::AwaitingExit if nodes.server(index).is_up(process) => {
                 return Ok(Progress::AlreadyUp);
             }
             Restart::AwaitingExit => match take_wipe(index, nodes) {
@@ -111,7 +110,7 @@ impl Restart {
                 monitors.storage_mut().end_restart_scan(index, scan);
                 nodes.renew_host(node)?;
                 if process.is_none() {
-                    nodes.servers_mut()[index].sandbox.reset();
+                    nodes.server_mut(index).sandbox.reset();
                 }
                 Restart::Preparing
             }
@@ -137,7 +136,7 @@ fn launch(
 ) -> Result<u32, StartError> {
     faults.before_launch(index, nodes, journal);
     // If the run loop heard only now that a disk fault ended the last process, it would take the new one for down.
-    let name = &nodes.servers()[index].name;
+    let name = &nodes.server(index).name;
     journal.retain(|seen| !matches!(seen, Observation::Fell { node, .. } if node == name));
     let (server, map) = nodes.with_map(index);
     let pids = server.launch(map, process)?;

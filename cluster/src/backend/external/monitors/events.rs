@@ -174,7 +174,6 @@ impl EventCounter {
             }
         }
         (unflushed.iter()).for_each(|output| self.count_unflushed(output));
-
         circumstances.events = self.counts;
         circumstances.forbidden = self.occurrences.into_values().collect();
         circumstances

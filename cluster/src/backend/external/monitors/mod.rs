@@ -30,8 +30,7 @@ pub use events::EventCounter;
 pub(crate) use file_operations::file_operations;
 pub use file_operations::{OperationCounts, event_name};
 pub use self_reports::LogMarks;
-pub use storage::RestartScan;
-pub use storage::unrecorded_file;
+pub use storage::{RestartScan, unrecorded_file};
 
 #[derive(Debug)]
 pub struct Monitors {

@@ -99,7 +99,7 @@ impl ResourceMonitor {
                 && uptime_id(index, nodes) == Some(id)
             {
                 let uptime = self.uptimes.entry(id).or_insert_with(|| Uptime {
-                    server: nodes.servers()[index].name.clone(),
+                    server: nodes.server(index).name.clone(),
                     samples: Vec::new(),
                 });
                 uptime.push((micros(round.at), usage));
@@ -110,12 +110,12 @@ impl ResourceMonitor {
 
 /// `None` while a server is down, starting or stopping: its usage then says nothing about a leak.
 fn uptime_id(index: usize, nodes: &Nodes) -> Option<UptimeId> {
-    let server = &nodes.servers()[index];
+    let server = nodes.server(index);
     (server.is_fully_up() && !nodes.is_starting(index)).then_some((index, server.started_at))
 }
 
 fn footprint(index: usize, nodes: &Nodes) -> Footprint {
-    let server = &nodes.servers()[index];
+    let server = nodes.server(index);
     Footprint {
         init: server.sandbox.host.init_pid(),
         commands: server.sandbox.command_pids(),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
+use paxosctl_engine::check::spec::CheckId;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::saved::record::AssertionRecord;
 use paxosctl_engine::saved::result::AssertionStatus;
@@ -43,12 +44,12 @@ impl Monitors {
         marks: &LogMarks,
         nodes: &Nodes,
         journal: &Journal,
-    ) -> Option<(&'static str, String)> {
+    ) -> Option<(CheckId, String)> {
         let results = self.assertions.take_results();
         if let Some(record) =
             (results.iter()).find(|record| record.status() == AssertionStatus::Violated)
         {
-            return Some(("assertions", record.describe_violation()));
+            return Some((CheckId::Assertions, record.describe_violation()));
         }
 
         if let Some(crash) = journal.circumstances().child_crashes.first() {
@@ -57,7 +58,7 @@ impl Monitors {
                 "{node} had a child process `{child}` that crashed: {}",
                 crash.status
             );
-            return Some(("nodes-alive", sanitize(&text)));
+            return Some((CheckId::NodesAlive, sanitize(&text)));
         }
         plan.forbidden_events()
             .into_iter()
@@ -70,7 +71,7 @@ impl Monitors {
                     _ => printed(event, marks, nodes),
                 }?;
                 Some((
-                    "forbidden-events",
+                    CheckId::ForbiddenEvents,
                     sanitize(&format!("`{name}` occurred on {server}: {text}")),
                 ))
             })

@@ -48,7 +48,7 @@ impl Unflushed {
             return;
         }
         let at_us = journal.began_at().map(|_| journal.now_us());
-        let server = &mut nodes.servers_mut()[index];
+        let server = nodes.server_mut(index);
         let processes = server.sandbox.host.alive();
         let logging =
             (processes.iter().copied()).filter(|process| reaches_log(*process, &processes));

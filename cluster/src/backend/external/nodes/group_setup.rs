@@ -90,11 +90,8 @@ impl GroupSetup {
             return Ok(true);
         };
         if monotonic() > deadline {
-            return Err(StartError::Step {
-                node: format!("{} ({})", server.name, self.group),
-                step: "once_ready",
-                done,
-            });
+            let node = format!("{} ({})", server.name, self.group);
+            return Err(done.step_error(&node, "once_ready"));
         }
         (self.exec, self.last_failure) = (None, reason);
         self.retry_at = monotonic() + RETRY_PAUSE;

@@ -15,6 +15,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::saved::record::SidecarState;
+use paxosctl_engine::system::Description;
 use paxosctl_engine::under_test::{NodeChange, Observation, Readiness};
 use paxosctl_engine::workload::Model;
 use paxosctl_faults::ServerId;
@@ -79,6 +80,10 @@ impl Nodes {
         &self.map
     }
 
+    pub fn description(&self) -> &Description {
+        &self.map.description
+    }
+
     pub fn network(&self) -> &Network {
         &self.network
     }
@@ -89,6 +94,14 @@ impl Nodes {
 
     pub fn servers_mut(&mut self) -> &mut [Server] {
         &mut self.servers
+    }
+
+    pub fn server(&self, index: usize) -> &Server {
+        &self.servers[index]
+    }
+
+    pub fn server_mut(&mut self, index: usize) -> &mut Server {
+        &mut self.servers[index]
     }
 
     pub fn sidecars(&self) -> &[Sidecar] {

@@ -49,7 +49,6 @@ impl ReadinessCheck {
                 missing.push(format!("{} is not ready", sidecar.server.name));
             }
         }
-
         missing
     }
 }
@@ -94,7 +93,6 @@ impl Nodes {
 
     fn report_readiness(&mut self, index: usize, is_ready: bool, journal: &mut Journal) {
         self.servers[index].ready_at = is_ready.then(monotonic);
-
         journal.push(Observation::Readiness(Readiness {
             at_us: journal.now_us(),
             server: self.servers[index].name.clone(),

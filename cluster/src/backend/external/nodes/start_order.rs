@@ -9,8 +9,7 @@ use super::Nodes;
 use super::group_setup::GroupSetup;
 use crate::backend::common::output_capture::last_lines;
 use crate::backend::external::error::{LAST_LINES, StartError};
-use crate::backend::external::node_map::NodeMap;
-use crate::backend::external::node_map::refused_probe;
+use crate::backend::external::node_map::{NodeMap, refused_probe};
 use crate::backend::external::server::{
     ListenAddrs, Prober, Restarts, Server, UnexpectedExit, container, diagnose,
 };
@@ -340,11 +339,7 @@ fn has_head_start(node: &Server, is_ready: bool) -> bool {
 /// A `post_start` hook failed at the first start on the node's data.
 fn check_hooks(node: &Server) -> Result<(), StartError> {
     match &node.hooks.failure {
-        Some(result) if node.starts == 1 => Err(StartError::Step {
-            node: node.name.clone(),
-            step: "post_start",
-            done: result.clone(),
-        }),
+        Some(result) if node.starts == 1 => Err(result.step_error(&node.name, "post_start")),
         _ => Ok(()),
     }
 }
@@ -380,7 +375,7 @@ pub(super) fn early_exit_error(ended: UnexpectedExit, server: &Server) -> StartE
 }
 
 fn describe_not_ready(index: usize, reason: &str, nodes: &Nodes) -> NotReadyInfo {
-    let server = &nodes.servers()[index];
+    let server = nodes.server(index);
     let logs = server.log_paths(nodes.map());
     let is_silent = (logs.iter()).all(|path| path.metadata().is_ok_and(|file| file.len() == 0));
     let ip = nodes.map().node(&server.name);

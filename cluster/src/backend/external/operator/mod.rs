@@ -57,19 +57,13 @@ impl Operator {
         action: &str,
         nodes: &mut Nodes,
     ) -> Result<CommandId, NodeChange> {
-        if !nodes.map().description.steps.contains_key(action) {
+        if !nodes.description().steps.contains_key(action) {
             return Err(NodeChange::noop(
                 node,
                 &format!("there is no operator action `{action}`"),
             ));
         }
-        if nodes
-            .map()
-            .description
-            .operator
-            .membership(action)
-            .is_some()
-        {
+        if nodes.description().operator.membership(action).is_some() {
             return Err(NodeChange::noop(
                 node,
                 "a membership change runs only in a plan",
@@ -129,7 +123,7 @@ impl Operator {
         action: &str,
         nodes: &mut Nodes,
     ) -> Result<RunningCommand, StartError> {
-        let (map, description) = (nodes.map(), &nodes.map().description);
+        let (map, description) = (nodes.map(), nodes.description());
         let command = &description.steps[action];
         let retries = description
             .operator
@@ -255,7 +249,6 @@ fn spawn_digest(name: &str, nodes: &mut Nodes) -> Result<RunningCommand, StartEr
     let command = &probe
         .ok_or_else(|| StartError::Description("there is no digest".into()))?
         .run;
-
     let program = server.program(command, command.in_image(), map)?;
     let mut exec = Exec::start_with_own_stderr(
         &mut server.sandbox,

@@ -10,8 +10,9 @@ use paxosctl_engine::system::{
     BuiltIn, Command, MountMode, MountSource, ReadinessProbe, ServerSpec, StopSignal, UidMode,
     escape_braces,
 };
-use paxosctl_hosts::{Access, Mount, RootFs};
+use paxosctl_hosts::{Access, Mount, RootFs, Tmpfs};
 
+use super::Server;
 use super::health;
 use crate::backend::external::error::StartError;
 use crate::backend::external::node_map::{NodeMap, ProcessShare, secret_files};
@@ -255,4 +256,15 @@ pub fn help(rootfs: Option<&RootFs>, last_lines: &[String]) -> Option<&'static s
         "the container switches users, but a node has one user ID: set `user: NAME` to start it as that user, or \
          `ids: many` under `servers` in the description",
     )
+}
+
+impl Server {
+    pub fn tmpfs(&self) -> Vec<Tmpfs> {
+        Tmpfs::list(&self.sandbox.host, self.rootfs.as_ref())
+    }
+
+    /// Empties the tmpfs mounts of its image, as the restart of a container does. Returns whether that succeeded.
+    pub fn clear_image_tmpfs(&self) -> bool {
+        self.rootfs.is_none() || self.tmpfs().iter().all(|tmpfs| tmpfs.clear().is_ok())
+    }
 }

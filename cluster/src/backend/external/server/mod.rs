@@ -47,8 +47,7 @@ pub use diagnose::{FLUSH_HINT, ListenAddrs};
 pub use exits::{FATAL_PANIC_DELAY, ProcessStatus, UnexpectedExit};
 pub use readiness::{MAX_PROBE_INTERVAL, Prober, probe_interval, retry_pause};
 pub use restart_policy::Restarts;
-pub use sidecar::Sidecar;
-pub use sidecar::partition_warning;
+pub use sidecar::{Sidecar, partition_warning};
 
 /// Time limit of each `prepare` command, unless `within` is longer.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -219,11 +218,7 @@ impl Server {
             };
             self.preparing = None;
             if !done.is_well() {
-                return Err(StartError::Step {
-                    node: self.name.clone(),
-                    step: "prepare",
-                    done,
-                });
+                return Err(done.step_error(&self.name, "prepare"));
             }
             self.prepared += 1;
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use paxosctl_engine::check::spec::CheckId;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::Group;
 use paxosctl_engine::under_test::CommandId;
@@ -80,14 +81,11 @@ impl ExternalBackend {
     }
 
     fn await_setup_signal(&mut self, progress: &mut ProgressReporter) -> Result<(), StartError> {
-        let templates = self.nodes.map().description.commands.templates.as_ref();
+        let templates = self.nodes.description().commands.templates.as_ref();
         if !templates.is_some_and(|templates| templates.awaits_signal) {
             return Ok(());
         }
-        let (began, within) = (
-            monotonic(),
-            self.nodes.map().description.servers.ready_within,
-        );
+        let (began, within) = (monotonic(), self.nodes.description().servers.ready_within);
         let reason = "no program has written it to $ANTITHESIS_OUTPUT_DIR/sdk.jsonl";
         progress.reset();
         while !self.monitors.has_setup_signal() {
@@ -119,7 +117,7 @@ impl ExternalBackend {
         &mut self,
         progress: &mut ProgressReporter,
     ) -> Result<(), StartError> {
-        let Some(command) = self.nodes.map().description.once_ready.clone() else {
+        let Some(command) = self.nodes.description().once_ready.clone() else {
             return Ok(());
         };
         let serves_clients = |server: &Server| self.nodes.map().layout.serves_clients(&server.name);
@@ -129,7 +127,7 @@ impl ExternalBackend {
             .iter()
             .position(serves_clients)
             .unwrap_or(0);
-        let timeout = self.nodes.servers()[first].spec.ready_within;
+        let timeout = self.nodes.server(first).spec.ready_within;
         let deadline = monotonic() + timeout;
         let mut last = String::new();
         progress.reset();
@@ -142,7 +140,7 @@ impl ExternalBackend {
                     .report_if_due(|| vec![NotReadyInfo::new("`once_ready` to succeed", &last)]);
                 self.check_interrupt()?;
                 self.nodes.check_alive()?;
-                if let Some(done) = exec.try_wait(&mut self.nodes.servers_mut()[first].sandbox) {
+                if let Some(done) = exec.try_wait(&mut self.nodes.server_mut(first).sandbox) {
                     break done;
                 }
                 std::thread::sleep(MAX_PROBE_INTERVAL);
@@ -151,11 +149,7 @@ impl ExternalBackend {
                 return Ok(());
             };
             if monotonic() > deadline {
-                return Err(StartError::Step {
-                    node: self.nodes.servers()[first].name.clone(),
-                    step: "once_ready",
-                    done,
-                });
+                return Err(done.step_error(&self.nodes.server(first).name, "once_ready"));
             }
             last = reason;
             std::thread::sleep(
@@ -199,7 +193,7 @@ impl ExternalBackend {
         &mut self,
         progress: &mut ProgressReporter,
     ) -> Result<(), StartError> {
-        let Some(leader) = self.nodes.map().description.leader.clone() else {
+        let Some(leader) = self.nodes.description().leader.clone() else {
             return Ok(());
         };
         self.leaders.track(&leader.run, &self.nodes)?;
@@ -235,7 +229,7 @@ impl ExternalBackend {
         progress: &mut ProgressReporter,
     ) -> Result<Vec<(String, String)>, StartError> {
         let mut groups = self.nodes.map().layout.groups.clone();
-        let has_probe = |role: &str| self.nodes.map().description.role(role)?.leader;
+        let has_probe = |role: &str| self.nodes.description().role(role)?.leader;
         groups.retain(|group| has_probe(&group.role).is_some());
         let mut leaders = Vec::new();
         for group in groups {
@@ -285,10 +279,10 @@ impl ExternalBackend {
 
     /// Learns which servers hold a replica, and the state that a server outside the cluster would keep. The command may disturb them, so it ends before the traffic begins.
     pub(super) fn read_initial_digests(&mut self, plan: &Plan) -> Result<(), StartError> {
-        let probe = self.nodes.map().description.operator.digest.as_ref();
+        let probe = self.nodes.description().operator.digest.as_ref();
         if probe.is_none_or(|probe| probe.is_built_in() && plan.newcomers().is_empty())
             || plan.traffic.is_empty()
-            || plan.expect.omits("converged")
+            || plan.expect.omits(CheckId::Converged)
         {
             return Ok(());
         }

@@ -269,7 +269,7 @@ impl Triggers {
             }
             let earlier = std::mem::take(&mut armed.undecided);
             for printed in earlier.into_iter().chain(new.iter().cloned()) {
-                if !(terms).is_by(&armed.watch.server, &printed.server, printed.at) {
+                if !terms.is_by(&armed.watch.server, &printed.server, printed.at) {
                     (armed.undecided).extend((now < printed.at + DETECTION_LAG).then_some(printed));
                     continue;
                 }

@@ -1,4 +1,4 @@
-//! Detects servers that store data outside their fault-injecting disk, where disk faults miss it.
+//! Detects servers that store data outside their fault-injecting disk, where disk faults miss it. Such a run never passes.
 //!
 //! A plain command can write only to its disk and to tmpfs. A program in an image can also write to the image's layer
 //! and to shared mounts, which outlive any fault. A file there counts as data if
@@ -23,7 +23,7 @@ use std::time::SystemTime;
 use std::{fs, thread};
 
 use paxosctl_engine::saved::record::{Fact, Fate, OutsideData};
-use paxosctl_hosts::{Access, Tmpfs};
+use paxosctl_hosts::Access;
 use paxosctl_sim::guest::is_simulated;
 
 use crate::backend::external::journal::Journal;
@@ -74,15 +74,6 @@ struct ServerStorage {
 }
 
 impl Server {
-    fn tmpfs(&self) -> Vec<Tmpfs> {
-        Tmpfs::list(&self.sandbox.host, self.rootfs.as_ref())
-    }
-
-    /// Empties the tmpfs mounts of its image, as the restart of a container does. Returns whether that succeeded.
-    pub fn clear_image_tmpfs(&self) -> bool {
-        self.rootfs.is_none() || self.tmpfs().iter().all(|tmpfs| tmpfs.clear().is_ok())
-    }
-
     /// `None` without an image.
     fn layer_created(&self) -> Option<SystemTime> {
         let layer = fs::metadata(&self.rootfs.as_ref()?.layer);
@@ -144,7 +135,7 @@ impl Storage {
 
     /// To be called when a server has become ready, also at the start of the run.
     pub fn begin_serving(&mut self, index: usize, nodes: &Nodes) {
-        let (server, storage) = (&nodes.servers()[index], self.server(index));
+        let (server, storage) = (nodes.server(index), self.server(index));
         let startup = storage.starting_since.take();
         (storage.startups).extend(startup.map(|since| since..SystemTime::now()));
         // A simulation derives modification times from the mappings themselves.
@@ -160,12 +151,12 @@ impl Storage {
 
     /// To be called before a fault ends any of the server's processes.
     pub fn find_followed_files(&mut self, index: usize, nodes: &mut Nodes) {
-        let server = &nodes.servers()[index];
+        let server = nodes.server(index);
         if server.rootfs.is_some() && server.disk.is_some() {
             let sidecars = nodes.sidecars_mut().iter_mut();
             let mut processes =
                 Vec::from_iter(sidecars.flat_map(|sidecar| sidecar.server.sandbox.host.alive()));
-            processes.extend(nodes.servers_mut()[index].sandbox.host.alive());
+            processes.extend(nodes.server_mut(index).sandbox.host.alive());
             let files = followers::followed_files(&processes);
             self.server(index).followed.extend(files);
         }
@@ -186,11 +177,11 @@ impl Storage {
         nodes: &mut Nodes,
         journal: &mut Journal,
     ) -> RestartScan {
-        let server = &nodes.servers()[index];
+        let server = nodes.server(index);
         let is_down = !server.is_up(None);
         if is_down && server.rootfs.is_some() {
             self.record_volatile(index, Some(journal.now_us()), nodes, journal);
-            let server = &mut nodes.servers_mut()[index];
+            let server = nodes.server_mut(index);
             if !server.clear_image_tmpfs() {
                 // A new host has new mounts.
                 server.sandbox.power_off();
@@ -202,7 +193,7 @@ impl Storage {
         }
         self.record_survivors(index, nodes, journal);
         self.detect_disk_use(index, nodes, journal);
-        let mut areas = nodes.servers()[index].persistent_areas();
+        let mut areas = nodes.server(index).persistent_areas();
         for area in &mut areas {
             // A file that looks like log output may be the WAL if the disk holds no data.
             area.is_only_store = area.tracks_reads && !self.server(index).uses_disk;
@@ -229,13 +220,13 @@ impl Storage {
         let saw_restart = servers.any(|server| server.survivors.is_some());
         for index in 0..nodes.servers().len() {
             self.record_survivors(index, nodes, journal);
-            let server = &nodes.servers()[index];
+            let server = nodes.server(index);
             let (persistent, volatile) = (server.persistent_areas(), server.volatile_areas());
             if self.is_recording {
                 self.record_volatile(index, None, nodes, journal);
                 if !saw_restart {
                     let files = self.scan(index, persistent, journal);
-                    record_files(index, Fate::Survived, None, &files, nodes, journal);
+                    record_files(server, Fate::Survived, None, &files, journal);
                 }
             } else if self.with_rules.contains(&index) {
                 let files = self.scan(
@@ -243,16 +234,16 @@ impl Storage {
                     persistent.into_iter().chain(volatile).collect(),
                     journal,
                 );
-                record_files(index, Fate::Bypassed, None, &files, nodes, journal);
+                record_files(server, Fate::Bypassed, None, &files, journal);
             }
         }
     }
 
     fn detect_disk_use(&mut self, index: usize, nodes: &Nodes, journal: &Journal) {
-        if nodes.servers()[index].rootfs.is_none() || self.server(index).uses_disk {
+        if nodes.server(index).rootfs.is_none() || self.server(index).uses_disk {
             return;
         }
-        let disk = Area::new(nodes.map().data(&nodes.servers()[index].name), "/".into());
+        let disk = Area::new(nodes.map().data(&nodes.server(index).name), "/".into());
         let serving = self.serving(index, journal);
         let files = serving.map(|serving| scan::candidates(&[disk], &serving));
         self.server(index).uses_disk = files.is_some_and(|files| !files.is_empty());
@@ -269,14 +260,16 @@ impl Storage {
             return;
         };
         // In memory, and so quick enough for the run loop's own thread.
-        let files = scan::candidates(&nodes.servers()[index].volatile_areas(), &serving);
-        record_files(index, Fate::Emptied, fault_us, &files, nodes, journal);
+        let server = nodes.server(index);
+        let files = scan::candidates(&server.volatile_areas(), &serving);
+        record_files(server, Fate::Emptied, fault_us, &files, journal);
     }
 
     fn record_survivors(&mut self, index: usize, nodes: &Nodes, journal: &mut Journal) {
         if let Some((fault_us, mut files)) = self.server(index).survivors.take() {
             files.retain(Candidate::was_read);
-            record_files(index, Fate::Survived, fault_us, &files, nodes, journal);
+            let server = nodes.server(index);
+            record_files(server, Fate::Survived, fault_us, &files, journal);
         }
     }
 
@@ -325,11 +318,10 @@ pub fn unrecorded_file(nodes: &Nodes) -> Option<PathBuf> {
 }
 
 fn record_files(
-    index: usize,
+    server: &Server,
     fate: Fate,
     fault_us: Option<u64>,
     files: &[Candidate],
-    nodes: &Nodes,
     journal: &mut Journal,
 ) {
     if files.is_empty() {
@@ -339,11 +331,6 @@ fn record_files(
     let name =
         |file: &Candidate| paxosctl_text::sanitize(&redact::mask(&file.path.to_string_lossy()));
     let files = files.map(|file| (name(file), file.bytes));
-    let data = OutsideData::new(
-        &nodes.servers()[index].name,
-        fate,
-        fault_us,
-        files.collect(),
-    );
+    let data = OutsideData::new(&server.name, fate, fault_us, files.collect());
     journal.report(Fact::OutsideData(data));
 }
