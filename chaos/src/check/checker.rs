@@ -6,6 +6,7 @@ use std::ops::Deref;
 use paxosctl_faults::ServerId;
 
 use crate::chat::{self, check::DiskLog};
+use crate::check::Examination;
 use crate::external;
 use crate::plan::Plan;
 use crate::report::Timeline;
@@ -40,7 +41,7 @@ pub trait ParsedHistory: Deref<Target = RunRecord> + Send {
 /// A parsed history and its plan, with the data derived from them.
 pub trait RunChecker {
     /// Runs all checks, and fills the rows of the report.
-    fn judge(&self) -> RunResult;
+    fn examine(&self) -> Examination<'_>;
 
     /// Builds the timeline of the run. `result` is the result of its checks.
     fn timeline(&self, result: &RunResult) -> Timeline;
@@ -78,8 +79,8 @@ impl ParsedHistory for chat::history::ChatHistory {
 }
 
 impl RunChecker for chat::check::ChatContext<'_> {
-    fn judge(&self) -> RunResult {
-        chat::check::check_timed(self, &mut |_, _| {})
+    fn examine(&self) -> Examination<'_> {
+        chat::check::examine(self, &mut |_, _| {})
     }
 
     fn timeline(&self, result: &RunResult) -> Timeline {
@@ -122,8 +123,8 @@ impl ParsedHistory for ExternalHistory {
 }
 
 impl RunChecker for external::check::Context<'_> {
-    fn judge(&self) -> RunResult {
-        external::check::judge_context(self)
+    fn examine(&self) -> Examination<'_> {
+        external::check::examine(self)
     }
 
     fn timeline(&self, result: &RunResult) -> Timeline {

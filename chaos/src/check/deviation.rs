@@ -8,12 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use paxosctl_judge::OrderBy;
 use paxosctl_text::time;
 
-use super::CheckBase;
+use super::nodes_alive::has_crash;
+use super::{CheckBase, Disturbance};
+use crate::check::spec::Subject;
 use crate::fault::FaultEffect;
 use crate::plan::{Fault, Plan, depends_on_order};
 use crate::saved::history::{FaultStep, HEAL, Injection, Phase, micros};
 use crate::saved::record::{PlanStep, StepDelay};
-use crate::saved::result::FaultRow;
+use crate::saved::result::{CheckId, CheckResult, FaultRow, ReasonCode, ViolationKind};
+use crate::under_test::ExitStatus;
 
 const MIN_SHIFT_US: u64 = StepDelay::MIN.as_micros() as u64;
 /// A duration that changes by this much, and by a quarter, is not the planned one.
@@ -420,4 +423,24 @@ pub(crate) fn annotate(base: &CheckBase, rows: &mut [FaultRow]) {
             rows[index].effect += &format!("; {wait}");
         }
     }
+}
+
+/// Explains the violations that were first observed after the run deviated from its plan. A crash or a panic is a bug under any
+/// schedule, and so is a violation of the chat's safety. The deviation also prevents a pass, through `faults-bit`.
+pub(super) fn disturbance<'a>(base: &'a CheckBase) -> Option<Disturbance<'a>> {
+    let deviation = first(base)?;
+    let is_chat = base.plan.system.description().is_none();
+    let mut deaths = base.record.deaths.iter();
+    let has_crash = has_crash(base)
+        || deaths.any(|death| !matches!(ExitStatus::parse(&death.status), ExitStatus::Code(_)));
+    let explain = move |check: &CheckResult| {
+        let is_safety = matches!(check.spec().subject, Subject::Data | Subject::Protocol);
+        let mut violations = check.violations.iter();
+        let is_always_a_bug = (is_safety && is_chat)
+            || (has_crash && check.id() == CheckId::NodesAlive)
+            || violations.any(|violation| matches!(violation.kind, ViolationKind::Panic { .. }));
+        (check.is_of_history() && !is_always_a_bug).then(|| deviation.description.clone())
+    };
+    let disturbance = Disturbance::new(ReasonCode::Deviation, explain);
+    Some(disturbance.beginning_at(deviation.at_us).sparing_expected())
 }

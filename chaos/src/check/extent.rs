@@ -10,6 +10,7 @@ use crate::saved::history::{Injection, IntervalIndex};
 use crate::saved::result::{Damage, OperationRow};
 
 /// What a check's violations have touched so far.
+#[derive(Clone)]
 pub(crate) struct Extent<'c> {
     injections: &'c [Injection<'c>],
     /// Whether the affected operations are acknowledged writes, and the times those of their acknowledgements.
@@ -69,6 +70,20 @@ impl<'c> Extent<'c> {
             self.observed_us
                 .map_or(at_us, |first_us| first_us.min(at_us)),
         );
+    }
+
+    /// Adds the times and servers of further violations.
+    pub fn absorb(&mut self, other: &Extent) {
+        if let Some((from_us, to_us)) = other.span_us {
+            self.add(Some(from_us), None);
+            self.add(Some(to_us), None);
+        }
+        self.intervals_us.extend(&other.intervals_us);
+        self.first_us = first_to_end(self.first_us, other.first_us);
+        if let Some(at_us) = other.observed_us {
+            self.observe(at_us);
+        }
+        self.servers.extend(other.servers.iter().cloned());
     }
 
     /// Records the first and the last relevant line of a violation.

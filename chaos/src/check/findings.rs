@@ -6,13 +6,13 @@ use paxosctl_judge::workloads::{self, Amount};
 
 use super::CheckBase;
 use super::extent::{Extent, faults_between};
-use super::starvation;
 use crate::saved::result::{CheckId, CheckResult, Conclusion, Outcome, ReasonCode, Violation};
 
 /// Number of reasons that the evidence of an inconclusive check lists.
 const MAX_UNDECIDED: usize = 3;
 
 /// The findings of one check while it runs.
+#[derive(Clone)]
 pub(crate) struct Findings<'c> {
     base: &'c CheckBase<'c>,
     inner: workloads::Findings<Violation>,
@@ -107,12 +107,17 @@ impl<'c> Findings<'c> {
         });
     }
 
-    /// Makes the check inconclusive, unless it is violated. Starvation outranks earlier reasons, because such a run is repeated.
+    /// Makes the check inconclusive, unless it is violated.
     pub fn undecided(&mut self, code: ReasonCode, evidence: String) {
-        if self.reason.is_none() || code == ReasonCode::Starved {
-            self.reason = Some(code);
-        }
+        self.reason.get_or_insert(code);
         self.inner.undecided(evidence);
+    }
+
+    /// Like [`Findings::undecided`], for a reason that outranks the others and is stated only once.
+    pub(super) fn undecided_above_all(&mut self, code: ReasonCode, evidence: String) {
+        if self.reason.replace(code) != Some(code) {
+            self.inner.undecided(evidence);
+        }
     }
 
     /// Makes the check inconclusive because the expectation in this line of the plan cannot be decided.
@@ -123,20 +128,22 @@ impl<'c> Findings<'c> {
         self.undecided(code, evidence);
     }
 
-    /// Whether starvation explains that this period exceeded its limit. If so, the check can no longer pass.
-    pub fn excuse_delay(&mut self, period_us: (u64, u64), limit_us: u64) -> bool {
-        if self.base.plan.expect.accepts(self.inner.property) {
-            return false;
+    /// Appends later findings of the same check. Amounts of one kind add up; otherwise the later one describes the damage.
+    pub(super) fn absorb(&mut self, later: &Findings) {
+        for violation in &later.violations {
+            self.inner.violate(|| violation.clone());
         }
-        let problem = format!("the limit of {} was missed", paxosctl_text::time(limit_us));
-        let Some(lost) = starvation::within(self.base, period_us, limit_us) else {
-            return false;
-        };
-        if self.reason != Some(ReasonCode::Starved) {
-            let evidence = format!("{problem}, but {}", starvation::describe(&lost));
-            self.undecided(ReasonCode::Starved, evidence);
+        self.inner.and_more(later.more);
+        self.inner.undecided.extend_from_slice(&later.undecided);
+        self.reason = self.reason.or(later.reason);
+        self.extent.absorb(&later.extent);
+        match (&mut self.amount, &later.amount) {
+            (Some(own), Some(amount)) if own.predicate == amount.predicate => {
+                own.count += amount.count
+            }
+            (own, Some(amount)) => *own = Some(amount.clone()),
+            (_, None) => {}
         }
-        true
     }
 
     /// Number of violations so far, kept or not.

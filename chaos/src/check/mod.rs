@@ -1,6 +1,6 @@
 //! Checks common to all systems: properties that need only the run record and the clients' response times, and the
-//! derivation of the verdict. [`spec`] declares every check, and [`checker`] is the entry point, which adds the checks of
-//! the run's system.
+//! verdict. [`spec`] declares every check. [`checker`] is the entry point: it runs the checks of the run's system, and returns an
+//! [`Examination`], from which `verdict::decide` draws the verdict.
 //!
 //! docs/chat.md and docs/checks.md define the promises P1 to P9 that they cite.
 
@@ -10,8 +10,8 @@ pub(crate) mod acked_share;
 pub mod checker;
 mod crash_excerpt;
 pub(crate) mod deviation;
-pub(crate) mod doubt;
 pub(crate) mod during_fault;
+mod examination;
 mod extent;
 pub(crate) mod fault_effective;
 mod fault_impact;
@@ -21,12 +21,13 @@ pub(crate) mod other_ports;
 pub(crate) mod outages;
 pub mod presuppositions;
 mod recovery;
+mod report;
 mod restart_readiness;
 mod simulation;
 pub mod spec;
 #[cfg(test)]
 mod starting_tests;
-mod starvation;
+pub(crate) mod starvation;
 mod target;
 mod time_limits;
 pub(crate) mod traffic;
@@ -34,12 +35,15 @@ mod unavailability_windows;
 mod verdict;
 
 pub(crate) use ack_gaps::{AckGaps, Gap, OpenRequest};
-pub(crate) use doubt::Doubt;
+pub(crate) use examination::common_rows;
+pub use examination::{Examination, conclude_unchecked};
 pub(crate) use fault_impact::{FaultImpact, packets_hit, rows as fault_rows};
 pub(crate) use findings::Findings;
+pub(crate) use report::{CheckReport, Deadline, TimedFindings};
 pub use target::target_check;
 pub(crate) use unavailability_windows::windows;
-pub(crate) use verdict::{STORAGE, decide_verdict, empty_result};
+pub use verdict::Ending;
+pub(crate) use verdict::{Disturbance, EvidenceGap, Relevance};
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -93,3 +93,11 @@ impl CheckBase<'_> {
         aborts.find(|it| it.0 == at_us).map(|it| sanitize(&it.1))
     }
 }
+
+/// Whether any process of a server has crashed.
+pub(crate) fn has_crash(base: &CheckBase) -> bool {
+    let mut deaths = base.record.deaths.iter();
+    !base.circumstances.shutdown_crashes.is_empty()
+        || !base.circumstances.child_crashes.is_empty()
+        || deaths.any(|death| (ExitStatus::parse(&death.status).crash(&death.last_lines)).is_some())
+}

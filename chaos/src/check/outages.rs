@@ -7,14 +7,14 @@
 use std::time::Duration;
 
 use paxosctl_faults::link::LinkFault;
-use paxosctl_judge::workloads::{Amount, NO_SERVER};
+use paxosctl_judge::workloads::NO_SERVER;
 use paxosctl_text::{time, timestamp};
 
 use super::fault_impact::rules;
-use super::{CheckBase, Findings, Gap};
+use super::{CheckBase, CheckReport, Gap, TimedFindings};
 use crate::plan::{Plan, probe};
 use crate::saved::history::{Injection, Phase, micros};
-use crate::saved::result::{CheckId, CheckResult, FaultRow, OutageBounds, ReasonCode, Violation};
+use crate::saved::result::{CheckId, FaultRow, OutageBounds, ReasonCode, Violation};
 
 /// A plan's limit on outages.
 #[derive(Debug, Clone, Copy)]
@@ -112,14 +112,12 @@ struct Survey<'a> {
     closing_us: u64,
 }
 
-pub(crate) fn check(base: &CheckBase, limit: Limit, evidence: &Evidence) -> CheckResult {
-    let mut findings = Findings::new(base, limit.check());
+pub(crate) fn check<'c>(base: &'c CheckBase, limit: Limit, evidence: &Evidence) -> CheckReport<'c> {
+    let mut findings = TimedFindings::new(base, limit.check());
     let (system, limit_us) = (&evidence.scopes[0], limit.length_us);
     if system.acks.is_empty() && system.waits.is_empty() {
-        findings.undecided(
-            ReasonCode::NoTraffic,
-            format!("no {} was ever outstanding", base.request_noun),
-        );
+        let text = format!("no {} was ever outstanding", base.request_noun);
+        findings.untimed().undecided(ReasonCode::NoTraffic, text);
         return findings.finish(0, String::new());
     }
     let survey = Survey::new(base, limit, &evidence.windows);
@@ -131,76 +129,73 @@ pub(crate) fn check(base: &CheckBase, limit: Limit, evidence: &Evidence) -> Chec
     outages.sort_by_key(|it| {
         std::cmp::Reverse((it.proven.length_us().max(limit_us), it.possible.length_us()))
     });
+    let longest = outages.first().map_or(String::new(), Outage::length);
+    let predicate = format!(
+        "exceeded the limit of {}; the longest lasted {longest}",
+        time(limit_us)
+    );
     for outage in outages
         .iter()
         .filter(|it| it.possible.length_us() > limit_us)
     {
         let (possible, proven) = (outage.possible, outage.proven);
-        let is_proven = proven.length_us() > limit_us;
-        let period = if is_proven { proven } else { possible };
-        // Several scopes show one outage.
-        let is_repeated = !std::ptr::eq(outage.scope, outages[0].scope) && findings.count() > 0;
-        if is_repeated || findings.excuse_delay((period.from_us, period.to_us), limit_us) {
-            continue;
-        }
         let message = format!(
             "{}; the limit is {}",
             survey.describe(outage),
             time(limit_us)
         );
-        if !is_proven {
-            findings.undecided(ReasonCode::OutageUnclear, message);
-            continue;
+        if proven.length_us() > limit_us {
+            let section = findings.missed((proven.from_us, proven.to_us), limit_us);
+            // A fault from which the system did not recover has ended, but belongs to the damage.
+            let interval_us = (possible.from_us, proven.to_us);
+            section.violate_during((proven.from_us, None), interval_us, || Violation {
+                at_us: Some(proven.from_us),
+                message,
+                ..Violation::default()
+            });
+            section.extent.add(Some(proven.to_us), None);
+            section.extent.observe(proven.from_us + limit_us);
+            section.count_as(None, "outage", &predicate);
+        } else {
+            let section = findings.missed((possible.from_us, possible.to_us), limit_us);
+            section.undecided(ReasonCode::OutageUnclear, message);
         }
-        // A fault from which the system did not recover has ended, but belongs to the damage.
-        let interval_us = (possible.from_us, proven.to_us);
-        findings.violate_during((proven.from_us, None), interval_us, || Violation {
-            at_us: Some(proven.from_us),
-            message,
-            ..Violation::default()
-        });
-        findings.extent.add(Some(proven.to_us), None);
-        findings.extent.observe(proven.from_us + limit_us);
+        // Several scopes show one outage.
+        if !std::ptr::eq(outage.scope, outages[0].scope) {
+            findings.mark_repetition();
+        }
     }
     if let Some(injection) = survey.unanswered_heal(base, system) {
         let text = format!(
             "no write was acknowledged after {} was healed",
             injection.describe()
         );
-        findings.undecided(ReasonCode::NoTrafficAtFault, text);
+        findings
+            .untimed()
+            .undecided(ReasonCode::NoTrafficAtFault, text);
     }
     if limit.is_for_recoveries && survey.heals.is_empty() && findings.is_silent() {
         return findings.skipped("no faults fired");
     }
-    let summary =
-        outages
-            .first()
-            .map_or(format!("no {} failed or waited", base.request_noun), |it| {
-                format!(
-                    "longest outage: {} at {}",
-                    it.length(),
-                    timestamp(it.possible.from_us)
-                )
-            });
-    let longest = outages.first().map_or(String::new(), Outage::length);
-    let predicate = format!(
-        "exceeded the limit of {}; the longest lasted {longest}",
-        time(limit_us)
-    );
-    findings.set_amount(Amount::new(findings.count(), "outage", &predicate));
+    let summary = match outages.first() {
+        Some(outage) => format!(
+            "longest outage: {longest} at {}",
+            timestamp(outage.possible.from_us)
+        ),
+        None => format!("no {} failed or waited", base.request_noun),
+    };
     let comparisons = if limit.is_for_recoveries {
         survey.heals.len()
     } else {
         1
     };
-    CheckResult {
-        outage: outages.first().map(|it| OutageBounds {
-            at_us: it.possible.from_us,
-            proven_us: it.proven.length_us(),
-            possible_us: it.possible.length_us(),
-        }),
-        ..findings.finish(comparisons as u64, summary)
-    }
+    let mut report = findings.finish(comparisons as u64, summary);
+    report.result.outage = outages.first().map(|it| OutageBounds {
+        at_us: it.possible.from_us,
+        proven_us: it.proven.length_us(),
+        possible_us: it.possible.length_us(),
+    });
+    report
 }
 
 /// Times the recovery from each fault by the probe, because the plan's own traffic may resume much later.

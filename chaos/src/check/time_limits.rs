@@ -2,19 +2,18 @@
 
 use std::time::Duration;
 
+use super::CheckBase;
 use crate::check::spec::{CheckSpec, Timing};
-use crate::plan::Plan;
 use crate::system::Claim;
 
 /// A program may exit if some of its own work takes this long.
 const ASSUMED_WATCHDOG: Duration = Duration::from_secs(1);
 
-/// The time within which a check must hold, if slowness could explain its violation and the plan does not expect one.
-/// A check without a single limit has the duration of the `run`.
-pub(super) fn time_limit(spec: &CheckSpec, plan: &Plan, run: Duration) -> Option<Duration> {
-    let expect = &plan.expect;
+/// The time within which a check must hold, if slowness could explain its violation.
+/// A check without a single limit has the duration of the run.
+pub(super) fn time_limit(spec: &CheckSpec, base: &CheckBase) -> Option<Duration> {
+    let (plan, expect) = (base.plan, &base.plan.expect);
     match spec.timing {
-        _ if expect.accepts(spec.name) => None,
         // The retries of a command already last longer on a busy machine.
         Timing::Untimed | Timing::Retries => None,
         Timing::Lag | Timing::ScriptedRead if !Claim::allows_lag(plan) => None,
@@ -29,6 +28,6 @@ pub(super) fn time_limit(spec: &CheckSpec, plan: &Plan, run: Duration) -> Option
         | Timing::StableLatency
         | Timing::Service
         | Timing::Scripted
-        | Timing::ScriptedRead => Some(run),
+        | Timing::ScriptedRead => Some(Duration::from_micros(base.record.end_us)),
     }
 }

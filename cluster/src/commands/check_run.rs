@@ -9,6 +9,7 @@ use std::thread;
 
 use paxosctl_engine::chat::check::DiskLog;
 use paxosctl_engine::chat::trace::{Sequence, TraceEvent, TraceStep, sequence_of_messages};
+use paxosctl_engine::check::Examination;
 use paxosctl_engine::check::checker::{ParsedHistory, RunChecker};
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::shell_path;
@@ -84,34 +85,32 @@ impl<'a> SavedRun<'a> {
     }
 
     /// Flags a history that was modified after the run saved it. A killed run has no saved checksum.
-    fn verify_checksum(&self, result: &mut RunResult) {
+    fn verify_checksum(&self, examination: &mut Examination) {
         let saved = fs::read_to_string(self.dir.history_sum());
         if saved.is_ok_and(|saved| saved != self.checksum) {
-            result.add_changed(&self.history, self.plan);
+            examination.add_modification();
         }
     }
 
-    /// Adds the crash-consistency check, if the run's crash states were explored.
-    fn add_crash_check(&self, result: &mut RunResult) -> Result<(), Failure> {
+    /// The crash-consistency check, if the run's crash states were explored.
+    fn crash_check(&self) -> Result<Option<CheckResult>, Failure> {
         let path = self.dir.cuts();
         let text = match fs::read_to_string(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             read => read.map_err(|error| Failure::file("read", &path, error))?,
         };
-        let check: CheckResult = serde_json::from_slice(text.as_bytes()).map_err(|error| {
-            Failure::Usage(format!(
-                "{} is not a valid saved check: {error}",
-                path.display()
-            ))
-        })?;
-        result.add(check, &self.history, self.plan);
-        // Exploring the same recording again reveals more than a new run would.
-        result.command = format!("paxosctl crash {}", shell_path(self.dir.path()));
-        Ok(())
+        serde_json::from_slice(text.as_bytes())
+            .map(Some)
+            .map_err(|error| {
+                Failure::Usage(format!(
+                    "{} is not a valid saved check: {error}",
+                    path.display()
+                ))
+            })
     }
 
     /// Adds the check that the servers' logs on disk match the history, if they can be read. No server may be running.
-    fn check_disks(&self, result: &mut RunResult) {
+    fn check_disks(&self, examination: &mut Examination) {
         // If no node directory exists, only the history was kept. If some do, all must.
         let nodes = self.dir.nodes();
         let logs = || match nodes.is_dir() {
@@ -125,7 +124,7 @@ impl<'a> SavedRun<'a> {
             }
         };
         if let Some(disks) = self.history.disks(&logs) {
-            result.add(disks, &self.history, self.plan);
+            examination.add(disks);
         }
     }
 
@@ -193,35 +192,46 @@ pub fn with_history(dir: &RunDir, result: RunResult) -> Result<CheckedRun, Failu
 /// # Errors
 /// The history cannot be read.
 pub fn saved_run(dir: &RunDir, plan: &Plan) -> Result<CheckedRun, Failure> {
-    while_running(dir, plan, |_| true)
+    while_running(dir, plan, None, |_| true)
 }
 
-/// Checks a saved run whose servers may still be running. `have_stopped` receives the result of the history alone, and returns
-/// whether the servers have stopped since: only then can their disks be checked.
+/// Checks a saved run whose servers may still be running. `truncation` is the error that cut its history short, if any.
+/// `have_stopped` receives the verdict of the history alone, and returns whether the servers have stopped since: only then can
+/// their disks be checked.
 ///
 /// # Errors
 /// The history cannot be read.
 pub fn while_running(
     dir: &RunDir,
     plan: &Plan,
-    have_stopped: impl FnOnce(&RunResult) -> bool,
+    truncation: Option<String>,
+    have_stopped: impl FnOnce(Verdict) -> bool,
 ) -> Result<CheckedRun, Failure> {
     let saved = SavedRun::read(dir, plan)?;
     let context = saved.history.context(plan);
-    let mut result = context.judge();
-    saved.verify_checksum(&mut result);
-    saved.add_crash_check(&mut result)?;
+    let mut examination = context.examine();
+    let mut command = None;
+    saved.verify_checksum(&mut examination);
+    if let Some(error) = truncation {
+        examination.add_truncation(error);
+    }
+    if let Some(check) = saved.crash_check()? {
+        examination.add(check);
+        // Exploring the same recording again reveals more than a new run would.
+        command = Some(format!("paxosctl crash {}", shell_path(dir.path())));
+    }
     if let Some(execution) = Execution::load(dir)? {
-        let simulation = Simulation {
+        examination.add_simulation(Simulation {
             code_coverage: code::load(dir.path(), 0)?.summary(),
             ..execution.into_result()
-        };
-        result.add_simulation(simulation, &saved.history, plan);
-        result.command = Execution::replay_command(dir);
+        });
+        command = Some(Execution::replay_command(dir));
     }
-    if have_stopped(&result) {
-        saved.check_disks(&mut result);
+    if have_stopped(examination.verdict()) {
+        saved.check_disks(&mut examination);
     }
+    let mut result = examination.conclude();
+    result.command = command.unwrap_or(result.command);
     let checked = saved.with_attachments(&*context, result);
     drop(context);
     // Free the history in the background, since it can have millions of allocations. If no thread can be spawned, it is

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::synthetic;
-use crate::chat::check::{ChatContext, check_timed};
+use crate::chat::check::{ChatContext, examine};
 use crate::chat::history;
 use crate::plan;
 use crate::rss;
@@ -110,7 +110,7 @@ fn time_check(path: &Path, (messages, events): (u64, u64), replicas: u16) -> io:
     };
     let context = ChatContext::new(&parsed, &plan);
     record("shared indexes", started.elapsed() - read);
-    let result = check_timed(&context, &mut record);
+    let result = examine(&context, &mut record).conclude();
     let total = started.elapsed();
     Ok(CheckRun {
         messages,

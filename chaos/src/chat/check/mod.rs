@@ -64,8 +64,8 @@ use crate::chat::history::ChatHistory;
 use crate::chat::rows;
 use crate::check::outages::Limit;
 use crate::check::{
-    self, ack_latency, acked_share, decide_verdict, empty_result, fault_effective, nodes_alive,
-    outages, traffic,
+    self, CheckReport, Examination, ack_latency, acked_share, common_rows, fault_effective,
+    nodes_alive, outages, traffic,
 };
 use crate::plan::Plan;
 use crate::saved::history::HistoryEnding;
@@ -73,47 +73,53 @@ use crate::saved::result::{CheckId, CheckResult, RunResult};
 use paxosctl_judge::parallel::{available_threads, in_order};
 
 /// A check, which may produce no result or several.
-type CheckFn = fn(&ChatContext) -> Vec<CheckResult>;
+type CheckFn = for<'c> fn(&'c ChatContext) -> Vec<CheckReport<'c>>;
 
 /// Safety checks, which always run.
 const SAFETY_CHECKS: [CheckFn; 22] = [
-    |context| vec![agreement::check(context)],
-    |context| vec![acked_present::check(context)],
-    |context| vec![no_duplicates::check(context)],
-    |context| vec![nothing_invented::check(context)],
-    |context| vec![real_time_order::check(context)],
-    |context| vec![client_order::check(context)],
-    |context| vec![prefix::check(context)],
-    |context| vec![pages::check(context)],
-    |context| vec![reads::check(context)],
-    |context| vec![sessions::check(context)],
-    |context| vec![ack_majority::check(context)],
-    |context| vec![chosen_majority::check(context)],
-    |context| vec![ballots::check(context)],
-    |context| vec![promises::check(context)],
-    |context| vec![proposals::check(context)],
-    |context| vec![one_value::check(context)],
-    |context| vec![acceptor_durability::check(context)],
-    |context| vec![chosen_index::check(context)],
-    |context| Vec::from_iter(failed_disk::check(context)),
-    |context| vec![voters::check(context)],
-    |context| Vec::from_iter(members::check(context)),
-    |context| vec![nodes_alive::check(context, context.history.nodes.len())],
+    |context| reports([agreement::check(context)]),
+    |context| reports([acked_present::check(context)]),
+    |context| reports([no_duplicates::check(context)]),
+    |context| reports([nothing_invented::check(context)]),
+    |context| reports([real_time_order::check(context)]),
+    |context| reports([client_order::check(context)]),
+    |context| reports([prefix::check(context)]),
+    |context| reports([pages::check(context)]),
+    |context| reports([reads::check(context)]),
+    |context| reports([sessions::check(context)]),
+    |context| reports([ack_majority::check(context)]),
+    |context| reports([chosen_majority::check(context)]),
+    |context| reports([ballots::check(context)]),
+    |context| reports([promises::check(context)]),
+    |context| reports([proposals::check(context)]),
+    |context| reports([one_value::check(context)]),
+    |context| reports([acceptor_durability::check(context)]),
+    |context| reports([chosen_index::check(context)]),
+    |context| reports(failed_disk::check(context)),
+    |context| reports([voters::check(context)]),
+    |context| reports(members::check(context)),
+    |context| reports([nodes_alive::check(context, context.history.nodes.len())]),
 ];
 
 /// Liveness checks, which are skipped for an interrupted run.
 const LIVENESS_CHECKS: [CheckFn; 12] = [
-    |context| vec![convergence::check(context)],
-    |context| Vec::from_iter(seen_by::check(context)),
-    |context| Vec::from_iter(learned::check(context)),
-    |context| Vec::from_iter(check_acked_share(context)),
+    |context| reports([convergence::check(context)]),
+    |context| reports(seen_by::check(context)),
+    |context| reports(learned::check(context)),
+    |context| reports(check_acked_share(context)),
     |context| check_outages(context, CheckId::Unavailable),
-    |context| ack_latency::check(context, &context.latencies(), context.requests()),
+    |context| {
+        reports(ack_latency::check(
+            context,
+            &context.latencies(),
+            context.requests(),
+        ))
+    },
     |context| check_outages(context, CheckId::Recovered),
-    |context| Vec::from_iter(no_ack_during::check(context)),
-    |context| Vec::from_iter(nothing_chosen_during::check(context)),
-    |context| Vec::from_iter(told_no_majority::check(context)),
-    |context| Vec::from_iter(rerouted::check(context)),
+    |context| reports(no_ack_during::check(context)),
+    |context| reports(nothing_chosen_during::check(context)),
+    |context| reports(told_no_majority::check(context)),
+    |context| reports(rerouted::check(context)),
     |context| {
         let traffic = traffic::check(
             context,
@@ -121,18 +127,25 @@ const LIVENESS_CHECKS: [CheckFn; 12] = [
             "",
             stalled_loads::stalled(context),
         );
-        vec![fault_effective::check(context, context), traffic]
+        reports([fault_effective::check(context, context), traffic])
     },
 ];
 
-/// Checks a run's history against its plan.
-pub fn check_run(history: &ChatHistory, plan: &Plan) -> RunResult {
-    check_timed(&ChatContext::new(history, plan), &mut |_, _| {})
+fn reports<'c>(checks: impl IntoIterator<Item = CheckResult>) -> Vec<CheckReport<'c>> {
+    checks.into_iter().map(CheckReport::from).collect()
 }
 
-/// Like [`check_run`], and calls `took` with the name and duration of each part. The parts of a long run are checked in
+/// Checks a run's history against its plan.
+pub fn check_run(history: &ChatHistory, plan: &Plan) -> RunResult {
+    examine(&ChatContext::new(history, plan), &mut |_, _| {}).conclude()
+}
+
+/// Runs all checks, and calls `took` with the name and duration of each part. The parts of a long run are checked in
 /// parallel.
-pub fn check_timed(context: &ChatContext, took: &mut dyn FnMut(&str, Duration)) -> RunResult {
+pub fn examine<'a>(
+    context: &'a ChatContext,
+    took: &mut dyn FnMut(&str, Duration),
+) -> Examination<'a> {
     let history = context.history;
     let mut work = SAFETY_CHECKS.to_vec();
     if history.ending == HistoryEnding::Complete {
@@ -154,6 +167,7 @@ pub fn check_timed(context: &ChatContext, took: &mut dyn FnMut(&str, Duration)) 
     let mut result = *rows;
     check::deviation::annotate(context, &mut result.faults);
     result.longest_delay = check::deviation::longest_delay(context);
+    let mut reports = Vec::new();
     for (done, check_took) in parts {
         let TaskResult::Checks(results) = done else {
             unreachable!("only the first part makes rows");
@@ -161,23 +175,23 @@ pub fn check_timed(context: &ChatContext, took: &mut dyn FnMut(&str, Duration)) 
         if let Some(first) = results.first() {
             took(&first.property, check_took);
         }
-        result.extend(results);
+        reports.extend(results);
     }
     took("the report's rows", rows_took);
-    if history.ending == HistoryEnding::Complete && result.checks.iter().all(CheckResult::passes) {
+    if history.ending == HistoryEnding::Complete && reports.iter().all(|report| report.passes()) {
         result
             .notes
             .extend(traffic::unexercised_note(context, context.requests()));
     }
-    let doubts = total_loss::doubts(history, &result.checks);
-    check::doubt::qualify(context, context, None, &mut result, doubts);
-    decide_verdict(&mut result, &history.course, context.plan);
-    result
+    let mut examination = Examination::new(context, result, reports);
+    (examination.case.disturbances).extend(total_loss::disturbance(history));
+    examination.add_common_disturbances(context, None);
+    examination
 }
 
 /// Result of one parallel task.
-enum TaskResult {
-    Checks(Vec<CheckResult>),
+enum TaskResult<'c> {
+    Checks(Vec<CheckReport<'c>>),
     Rows(Box<RunResult>),
 }
 
@@ -203,11 +217,11 @@ fn without_checks(context: &ChatContext) -> RunResult {
         notes,
         traffic: rows::traffic(context),
         clients: rows::clients(context),
-        ..empty_result(context)
+        ..common_rows(context)
     }
 }
 
-fn check_outages(context: &ChatContext, check: CheckId) -> Vec<CheckResult> {
+fn check_outages<'c>(context: &'c ChatContext, check: CheckId) -> Vec<CheckReport<'c>> {
     let limits = Limit::all(context.plan).filter(|limit| limit.check() == check);
     limits
         .map(|limit| outages::check(context, limit, &outage_scopes::evidence(context, limit)))

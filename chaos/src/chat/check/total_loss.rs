@@ -1,4 +1,4 @@
-//! Withdraws the violations that follow from the loss of every member's disk.
+//! Explains the violations that follow from the loss of every member's disk.
 //!
 //! If the servers then form a new cluster in a run whose members change, the checks cannot tell the slots, ballots and
 //! members of the two clusters apart, because they take the memberships from the final log. Otherwise earlier violations
@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use crate::chat::history::{ChatHistory, ServerEventKind};
-use crate::check::Doubt;
+use crate::check::Disturbance;
 use crate::check::spec::Timing;
 use crate::saved::history::Death;
 use crate::saved::result::{CheckResult, ReasonCode};
@@ -16,24 +16,22 @@ use crate::under_test::{ExitStatus, NodeChange};
 /// The exit code of a node after an error that it has reported.
 const FATAL_EXIT: ExitStatus = ExitStatus::Code(3);
 
-pub(super) fn doubts(history: &ChatHistory, checks: &[CheckResult]) -> Vec<Doubt> {
-    let Some(lost_us) = total_loss_us(history) else {
-        return Vec::new();
-    };
+pub(super) fn disturbance(history: &ChatHistory) -> Option<Disturbance<'static>> {
+    let lost_us = total_loss_us(history)?;
     let mut events = history.servers.iter().flat_map(|server| &server.events);
     let has_new_cluster =
         events.any(|event| event.what == ServerEventKind::Formed && event.at_us >= lost_us);
     let changes_members = (history.actions.iter()).any(|line| line.action.changes_members());
     let are_exits_due = (history.deaths.iter()).all(|death| follows_corruption(history, death));
-    let checks = checks.iter().filter(|check| match check.spec().timing {
-        Timing::Watchdog => are_exits_due,
-        _ => changes_members && (has_new_cluster || check.observed_us() >= lost_us),
-    });
-    let withdraw = |check: &CheckResult| {
-        let text = "the faults had destroyed the disk of every member".to_owned();
-        Doubt::withdrawing(ReasonCode::DisksLost, &check.property, text)
+    let explain = move |check: &CheckResult| {
+        let is_due = match check.spec().timing {
+            _ if !check.is_of_history() => false,
+            Timing::Watchdog => are_exits_due,
+            _ => changes_members && (has_new_cluster || check.observed_us() >= lost_us),
+        };
+        is_due.then(|| "the faults had destroyed the disk of every member".to_owned())
     };
-    checks.map(withdraw).collect()
+    Some(Disturbance::new(ReasonCode::DisksLost, explain))
 }
 
 fn follows_corruption(history: &ChatHistory, death: &Death) -> bool {

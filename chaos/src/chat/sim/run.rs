@@ -83,9 +83,10 @@ pub fn check_with_disks(
     disks: &[(ServerId, DiskLog)],
     plan: &Plan,
 ) -> RunResult {
-    let mut result = check::check_run(history, plan);
-    result.add(check::disks(history, disks), &history.course, plan);
-    result
+    let context = check::ChatContext::new(history, plan);
+    let mut examination = check::examine(&context, &mut |_, _| {});
+    examination.add(check::disks(history, disks));
+    examination.conclude()
 }
 
 /// Simulates `plan` and checks the run; nothing is saved.

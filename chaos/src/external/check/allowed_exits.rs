@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use paxosctl_text::{count, sanitize, time, timestamp};
 
 use super::context::Context;
-use crate::check::Findings;
+use crate::check::{Findings, TimedFindings};
 use crate::name::server_of;
 use crate::saved::history::{Phase, micros};
 use crate::saved::record::AllowedExit;
@@ -20,7 +20,7 @@ fn by_server<'a>(context: &'a Context) -> BTreeMap<&'a str, Vec<&'a AllowedExit>
 }
 
 /// `healed_us` is the end of the last heal.
-pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) {
+pub(super) fn check(context: &Context, healed_us: u64, findings: &mut TimedFindings) {
     let history = context.history;
     let limit_us = micros(context.plan.settle);
     let faults_us = history.fault_intervals_us();
@@ -60,7 +60,7 @@ pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) 
                     context,
                     server,
                     &Vec::from_iter(after_faults.map(|exit| exit.at_us)),
-                    findings,
+                    findings.untimed(),
                 );
                 continue;
             }
@@ -69,15 +69,14 @@ pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) 
                 (&exits[exits.len() - 1], last_us, history.end_us, problem)
             }
         };
-        if !findings.excuse_delay((from_us, to_us), limit_us) {
-            let message = format!(
-                "{} exited at {} ({}), {problem}",
-                sanitize(&exit.node),
-                timestamp(exit.at_us),
-                sanitize(&exit.status)
-            );
-            findings.violate_by(server, to_us, message);
-        }
+        let message = format!(
+            "{} exited at {} ({}), {problem}",
+            sanitize(&exit.node),
+            timestamp(exit.at_us),
+            sanitize(&exit.status)
+        );
+        let section = findings.missed((from_us, to_us), limit_us);
+        section.violate_by(server, to_us, message);
     }
 }
 

@@ -15,55 +15,33 @@
 //!
 //! For registers, `monotonic-writes` and `writes-follow-reads` also count the reader's later reads.
 
-use paxosctl_judge::workloads::{Guarantee, OpKind, Operation, SessionOrder, steps};
+use paxosctl_judge::workloads::{OpKind, Operation, steps};
 
 use super::context::Context;
-use crate::check::Doubt;
+use crate::check::{EvidenceGap, Relevance};
 use crate::saved::result::ReasonCode::NothingCompared;
 use crate::saved::result::{CheckResult, Outcome};
-use crate::system::Claim;
-use crate::workload::Model;
+use crate::workload::ModelExt;
 
-/// The names of the checks that decide a claim about a workload. At least one of them must make a comparison.
-pub(crate) fn deciding_checks(model: Model, claim: Claim) -> Vec<&'static str> {
-    let name = match (model, claim) {
-        (Model::Commands, _) => return Vec::new(),
-        (Model::Echo, _) => "echoed",
-        (Model::UniqueIds, _) => "unique",
-        (Model::Stream, _) => "offsets",
-        (Model::Watch, _) => "watch-gap",
-        (Model::Bank, _) => "total",
-        (Model::LongFork, _) => "long-fork",
-        (Model::ListAppend | Model::RwRegister, _) => "isolation",
-        (Model::Mutex, Claim::Linearizable) => "exclusive",
-        (Model::Mutex, _) => "fencing",
-        (Model::Set, Claim::Linearizable) => return vec!["linearizable", "removals"],
-        (Model::Set, Claim::Durable | Claim::AtLeastOnce) => return vec!["lost", "removals"],
-        (Model::Register | Model::Log, Claim::Linearizable) => "linearizable",
-        (Model::Queue | Model::Counter, Claim::Linearizable) => return vec!["stale", "lost"],
-        (_, Claim::Ordered(SessionOrder::Session)) => {
-            return Guarantee::ALL.map(Guarantee::as_str).to_vec();
-        }
-        (_, Claim::Ordered(order)) => order.as_str(),
-        (_, Claim::Durable | Claim::AtLeastOnce | Claim::Fenced | Claim::Isolation(_)) => "lost",
-    };
-    vec![name]
-}
-
-/// Makes the first check of the claim inconclusive if all of them were skipped.
-pub(super) fn doubt(checks: &[CheckResult], model: Model, claim: Claim) -> Option<Doubt> {
-    if model == Model::Commands {
-        return super::commands::doubt(checks);
+/// The gap in the first check of the claim, if all of them were skipped.
+pub(super) fn gap<'a>(
+    context: &Context,
+    checks: impl Iterator<Item = &'a CheckResult>,
+) -> Option<EvidenceGap> {
+    let model = context.plan.workload;
+    if model.spec().runs_commands {
+        return super::commands::gap(checks);
     }
-    let names = deciding_checks(model, claim);
-    let decides = |check: &CheckResult| names.contains(&check.property.as_str());
-    let is_examined = |check: &CheckResult| decides(check) && check.outcome != Outcome::NotJudged;
-    if checks.iter().any(is_examined) {
-        return None;
-    }
-    let check = checks.iter().find(|check| decides(check))?;
-    let text = format!("the claim was not tested: {}", check.evidence);
-    Some(Doubt::blocking(NothingCompared, &check.property, text))
+    let ids = context.claim.deciding_checks(model);
+    let deciding = Vec::from_iter(checks.filter(|check| ids.contains(&check.id())));
+    let first = deciding.first()?;
+    let is_untested = (deciding.iter()).all(|check| check.outcome == Outcome::NotJudged);
+    is_untested.then(|| EvidenceGap {
+        check: first.id(),
+        reason: NothingCompared,
+        text: format!("the claim was not tested: {}", first.evidence),
+        relevance: Relevance::IfChecksPass,
+    })
 }
 
 /// Whether there are writes, and every read ended before the first of them was called.

@@ -8,10 +8,12 @@ use std::collections::BTreeSet;
 
 use paxosctl_text::sanitize;
 
+use super::Condition;
 use super::context::Context;
+use crate::check::{EvidenceGap, Relevance};
 use crate::saved::history::{Injection, IntervalIndex};
 use crate::saved::record::{ClockGaps, Fact};
-use crate::saved::result::{CheckId, CheckResult, Conclusion, FaultRow, Outcome, ReasonCode};
+use crate::saved::result::{CheckId, CheckResult, Conclusion, FaultRow, ReasonCode};
 use crate::under_test::NodeChange;
 
 const PLAIN_DISK: &str = "file timestamps keep the true time on a plain disk; with `disk: breakable` they follow the \
@@ -35,8 +37,7 @@ fn sentence(server: &str, gap: &str) -> String {
     format!("{}: {}", sanitize(server), sanitize(gap))
 }
 
-/// `others` are all other checks of the run, after their doubts.
-pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckResult> {
+pub(super) fn check(context: &Context) -> Option<Condition> {
     let (mut gaps, mut missed) = (BTreeSet::new(), BTreeSet::new());
     for (_, record) in records(context) {
         gaps.extend(record.gaps.iter().map(|gap| sentence(&record.server, gap)));
@@ -65,13 +66,18 @@ pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckRe
     if sentences.is_empty() {
         return None;
     }
-    let is_violated = |check: &CheckResult| check.outcome == Outcome::Violated;
-    let conclusion = match missed.is_empty() || others.iter().any(is_violated) {
-        true => Conclusion::Skipped,
-        false => Conclusion::Inconclusive(ReasonCode::SkewMissed),
-    };
-    let check = CheckResult::new(CheckId::ClockSkew, conclusion, sentences.join("; "));
-    Some(check.with_comparisons(missed.len() as u64))
+    let evidence = sentences.join("; ");
+    let gap = (!missed.is_empty()).then(|| EvidenceGap {
+        check: CheckId::ClockSkew,
+        reason: ReasonCode::SkewMissed,
+        text: evidence.clone(),
+        relevance: Relevance::Always,
+    });
+    Some(Condition {
+        check: CheckResult::new(CheckId::ClockSkew, Conclusion::Skipped, evidence)
+            .with_comparisons(0),
+        gaps: Vec::from_iter(gap),
+    })
 }
 
 /// Adds the gaps that were seen during each firing to its row.

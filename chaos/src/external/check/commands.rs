@@ -1,11 +1,10 @@
 //! The verdicts of a description's own commands. Each check has its command's name. docs/commands.md gives the rules.
 
-use paxosctl_judge::workloads::Amount;
 use paxosctl_text::{count, sanitize, time, timestamp, truncate};
 
 use super::context::Context;
 use super::error_rate::MAX_CHARS;
-use crate::check::{Doubt, Findings, traffic};
+use crate::check::{EvidenceGap, Findings, Relevance, TimedFindings, traffic};
 use crate::saved::history::{HistoryEnding, micros};
 use crate::saved::record::{CommandFailure, CommandSummary, CommandTally, Fact, FailureKind};
 use crate::saved::result::{CheckId, CheckResult, Outcome, ReasonCode, Violation};
@@ -151,17 +150,13 @@ fn not_started(failure: &CommandFailure) -> String {
 }
 
 /// Adds to `settled` each load command that worked earlier, and no longer after the faults.
-pub(super) fn check_recovery(context: &Context, findings: &mut Findings) {
+pub(super) fn check_recovery(context: &Context, findings: &mut TimedFindings) {
     let Some(period_us) = summary(context).and_then(|all| all.recovery_us) else {
         return;
     };
-    let mut failing = 0;
     for tally in tallies(context).filter(|tally| has_stopped_working(tally)) {
-        if findings.excuse_delay(period_us, micros(context.plan.settle)) {
-            return;
-        }
-        failing += 1;
-        findings.violate_during((period_us.1, None), period_us, || Violation {
+        let section = findings.missed(period_us, micros(context.plan.settle));
+        section.violate_during((period_us.1, None), period_us, || Violation {
             message: format!(
                 "the load command {} succeeded {} earlier, but not in the {} after healing{}",
                 sanitize(&tally.name),
@@ -172,12 +167,8 @@ pub(super) fn check_recovery(context: &Context, findings: &mut Findings) {
             at_us: Some(period_us.1),
             ..Violation::default()
         });
+        section.count_as(None, "load command", "did not succeed again");
     }
-    findings.set_amount(Amount::new(
-        failing,
-        "load command",
-        "did not succeed again",
-    ));
 }
 
 fn has_stopped_working(tally: &CommandTally) -> bool {
@@ -270,14 +261,18 @@ fn shortfall(context: &Context, summary: &CommandSummary) -> Option<(ReasonCode,
     (last_us < healed_us).then_some((ReasonCode::LoadIneffective, text))
 }
 
-/// Blocks the pass of a run in which neither a command nor an assertion decided anything.
-pub(super) fn doubt(checks: &[CheckResult]) -> Option<Doubt> {
+/// The gap of a run in which neither a command nor an assertion decided anything.
+pub(super) fn gap<'a>(mut checks: impl Iterator<Item = &'a CheckResult>) -> Option<EvidenceGap> {
     let decides = |check: &CheckResult| {
         check.outcome == Outcome::Holds
-            && (check.spec().is_of_command() || check.id() == CheckId::Assertions)
+            && matches!(check.id(), CheckId::Command | CheckId::Assertions)
     };
-    let text = "no check command and no assertion decided anything about the load".to_owned();
-    (!checks.iter().any(decides)).then(|| Doubt::blocking(ReasonCode::NoChecks, "traffic", text))
+    (!checks.any(decides)).then(|| EvidenceGap {
+        check: CheckId::Traffic,
+        reason: ReasonCode::NoChecks,
+        text: "no check command and no assertion decided anything about the load".to_owned(),
+        relevance: Relevance::IfChecksPass,
+    })
 }
 
 /// The notes on the seed's choice of a template, on checks that passed only when they were retried, and on commands without a result.

@@ -7,7 +7,7 @@ use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::{self, Checked, History, NEVER, OpKind, Operation};
 use paxosctl_text::sanitize;
 
-use crate::check::{self, AckGaps, CheckBase, OpenRequest};
+use crate::check::{self, AckGaps, CheckBase, CheckReport, OpenRequest, starvation};
 use crate::external::history::OpHistory;
 use crate::plan::{Plan, probe};
 use crate::run::restores;
@@ -88,6 +88,11 @@ impl<'a> Context<'a> {
             .expect
             .omits(check.name())
             .then(|| check::Findings::new(self, check).skipped("the plan expects other violations"))
+    }
+
+    /// The result of a check without the missed deadlines that the machine explains.
+    pub(super) fn weigh(&self, report: &CheckReport) -> CheckResult {
+        starvation::lost_time(self, self).excuse_deadlines(report, &self.plan.expect)
     }
 
     /// The restores that may have undone writes.

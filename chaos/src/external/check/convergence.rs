@@ -9,19 +9,19 @@ use paxosctl_text::{count, sanitize, time, truncate};
 
 use super::context::Context;
 use super::error_rate::MAX_CHARS;
-use crate::check::{Doubt, Findings};
+use crate::check::{CheckReport, Disturbance, TimedFindings};
 use crate::plan::probe;
 use crate::saved::history::{HEAL, Phase, ProcessState, micros};
 use crate::saved::result::{CheckId, CheckResult, ReasonCode, Violation};
 use crate::under_test::Action;
 
-pub(super) fn check(context: &Context) -> CheckResult {
-    let mut findings = Findings::new(context, CheckId::Settled);
+pub(super) fn check<'c>(context: &'c Context) -> CheckReport<'c> {
+    let mut findings = TimedFindings::new(context, CheckId::Settled);
     let history = context.history;
     let expect = &context.plan.expect;
     let limit_us = micros(expect.converged_within.unwrap_or(context.plan.settle));
     let Some(healed_us) = history.phase(Phase::Heal) else {
-        findings.undecided(
+        findings.untimed().undecided(
             ReasonCode::EndedEarly,
             "the run never reached the healing phase".to_string(),
         );
@@ -62,36 +62,39 @@ pub(super) fn check(context: &Context) -> CheckResult {
         ([], unready) => probe_of(unready) + " does not pass",
         (starting, _) => probe_of(starting) + " has not passed since the restart",
     };
+    let readiness = findings.untimed();
     match took_us {
         Some(took_us) if took_us <= limit_us => {}
-        Some(took_us) => findings.violate_with(settled_us, || {
+        Some(took_us) => readiness.violate_with(settled_us, || {
             format!(
                 "the system was ready {} after healing; the limit is {}",
                 time(took_us),
                 time(limit_us)
             )
         }),
-        None => findings.violate(|| Violation {
+        None => readiness.violate(|| Violation {
             message: format!("the system {predicate}{cause}"),
             at_us: Some(history.end_us),
             ..Violation::default()
         }),
     }
-    check_rejoins(context, limit_us, &mut findings);
-    findings.count_as(None, "cluster", &predicate);
+    readiness.count_as(None, "cluster", &predicate);
+    check_rejoins(context, limit_us, &predicate, &mut findings);
     super::allowed_exits::check(context, healed_us, &mut findings);
     check_roll_call(context, stopped_us, &mut findings);
     super::services::check(context, stopped_us, &mut findings);
     super::commands::check_recovery(context, &mut findings);
     let members = Vec::from_iter(members(context));
-    let mut down = 0;
+    let states = findings.untimed();
     for server in members.iter().filter(|server| is_down(context, server)) {
-        down += 1;
         let message = format!("{server} was not running after healing");
-        findings.violate_by(server, history.end_us, message);
+        states.violate_by(server, history.end_us, message);
     }
-    let amount = Amount::new(down, "server", "were not running after healing");
-    findings.set_amount(amount.of(members.len() as u64));
+    states.count_as(
+        members.len() as u64,
+        "server",
+        "were not running after healing",
+    );
     let after = took_us.map_or_else(String::new, |took_us| {
         format!(" ready {} after healing", time(took_us))
     });
@@ -118,14 +121,17 @@ fn is_down(context: &Context, server: &str) -> bool {
         && context.connectivity.lifetimes.at_end(server) != ProcessState::Up
 }
 
-/// Withdraws a violation if the run itself may have left the system without a quorum. That does not explain a server that is down.
-pub(super) fn doubt(context: &Context) -> Option<Doubt> {
+/// Explains a violation if the run itself may have left the system without a quorum, unless a server is down.
+pub(super) fn unstarted_voter<'a>(context: &'a Context) -> Option<Disturbance<'a>> {
     let server = unstarted_voter_of_quorum(context)?;
+    if members(context).any(|server| is_down(context, server)) {
+        return None;
+    }
     let text = format!(
         "the system may have had no quorum: the command that adds {server} failed, so that server was never started"
     );
-    (!members(context).any(|server| is_down(context, server)))
-        .then(|| Doubt::withdrawing(ReasonCode::FaultIneffective, "settled", text))
+    let explain = move |check: &CheckResult| (check.id() == CheckId::Settled).then(|| text.clone());
+    Some(Disturbance::new(ReasonCode::FaultIneffective, explain))
 }
 
 /// A new server that may have become a voter but was never started, if the other servers are no quorum without it.
@@ -154,15 +160,17 @@ pub(super) fn untested_writes_note(context: &Context) -> Option<String> {
     })
 }
 
-fn check_roll_call(context: &Context, healed_us: u64, findings: &mut Findings) {
+fn check_roll_call(context: &Context, healed_us: u64, findings: &mut TimedFindings) {
     let Some(roll_call) = &context.circumstances.roll_call else {
         return;
     };
+    let shortfalls = roll_call.shortfalls(&context.connectivity.layout);
+    if shortfalls.is_empty() {
+        return;
+    }
+    let findings = findings.missed((healed_us, roll_call.to_us), micros(context.plan.settle));
     let mut silent = BTreeSet::new();
-    for shortfall in roll_call.shortfalls(&context.connectivity.layout) {
-        if findings.excuse_delay((healed_us, roll_call.to_us), micros(context.plan.settle)) {
-            return;
-        }
+    for shortfall in shortfalls {
         let mut servers =
             Vec::from_iter(shortfall.silent.iter().filter_map(|it| it.0.map(sanitize)));
         crate::name::sort(&mut servers);
@@ -217,7 +225,7 @@ fn check_roll_call(context: &Context, healed_us: u64, findings: &mut Findings) {
 }
 
 /// A server that was added again has the same time to become ready as one that was restarted.
-fn check_rejoins(context: &Context, limit_us: u64, findings: &mut Findings) {
+fn check_rejoins(context: &Context, limit_us: u64, predicate: &str, findings: &mut TimedFindings) {
     let phase_us = |phase| context.history.phase(phase).unwrap_or(0);
     for removal in &context.circumstances.removals {
         let Some(from_us) = removal.started_us.map(|it| it.max(phase_us(Phase::Heal))) else {
@@ -227,15 +235,15 @@ fn check_rejoins(context: &Context, limit_us: u64, findings: &mut Findings) {
             &removal.server,
             removal.to_us.unwrap_or(phase_us(Phase::Drain)),
         );
-        if to_us.saturating_sub(from_us) >= limit_us
-            && !findings.excuse_delay((from_us, to_us), limit_us)
-        {
+        if to_us.saturating_sub(from_us) >= limit_us {
             let message = format!(
                 "{server} was added{}, but was not ready within {}",
                 if removal.is_new { "" } else { " again" },
                 time(limit_us)
             );
-            findings.violate_by(server, to_us, message);
+            let section = findings.missed((from_us, to_us), limit_us);
+            section.violate_by(server, to_us, message);
+            section.count_as(None, "cluster", predicate);
         }
     }
 }

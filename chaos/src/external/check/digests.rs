@@ -7,20 +7,20 @@ use paxosctl_judge::workloads::{self, Amount};
 use paxosctl_text::{count, message, time};
 
 use super::context::Context;
-use crate::check::Findings;
 use crate::check::spec::Tag;
+use crate::check::{CheckReport, Deadline, TimedFindings};
 use crate::saved::history::{Phase, micros};
-use crate::saved::record::{CpuWait, Digests, ShardDigests};
+use crate::saved::record::{Digests, ShardDigests};
 use crate::saved::result::{CheckId, CheckResult, Outcome, ReasonCode, Violation};
 use crate::workload::{ModelExt, Workload};
 
 const COUNT_HINT: &str = "to state how many must, begin the digest with `replicas=N `";
 
-/// The share of a time limit that the replicas must have had, in spite of other work on the machine.
+/// The share of a time limit that the replicas must have had. The last digest is taken as the limit ends, with no time to spare.
 const MIN_USABLE_SHARE: f64 = 0.9;
 
 /// `None` if the description has no digest.
-pub(super) fn check(context: &Context) -> Option<CheckResult> {
+pub(super) fn check<'c>(context: &'c Context) -> Option<CheckReport<'c>> {
     let probe = context
         .plan
         .system
@@ -28,9 +28,9 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
         .operator
         .digest
         .as_ref()?;
-    let mut findings = Findings::new(context, CheckId::Converged);
+    let mut findings = TimedFindings::new(context, CheckId::Converged);
     if let Some(skipped) = context.omitted(CheckId::Converged) {
-        return Some(skipped);
+        return Some(skipped.into());
     }
     let Some(digests) = &context.history.circumstances.digests else {
         return Some(
@@ -55,7 +55,7 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
         if shard.has_broken_replica(probe.is_built_in())
             && let Some((code, problem)) = problems.pop()
         {
-            findings.undecided(code, problem);
+            findings.untimed().undecided(code, problem);
         }
         let was_hit = |server: &&String| {
             context
@@ -69,17 +69,19 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
             .find(was_hit)
             .filter(|_| classes.len() == 1 && !probe.is_built_in())
         {
-            findings.undecided(
+            findings.untimed().undecided(
                 ReasonCode::DigestMissing,
                 format!("{server} holds no replica after a fault; {COUNT_HINT}"),
             );
         }
         match &classes[..] {
-            [("", _)] if !shard.initial.is_empty() && !shard.began_empty => findings.undecided(
-                ReasonCode::DigestMissing,
-                "the digest command no longer prints anything".to_owned(),
-            ),
-            [] | [_] if shard.has_shrunk() => findings.undecided(
+            [("", _)] if !shard.initial.is_empty() && !shard.began_empty => {
+                findings.untimed().undecided(
+                    ReasonCode::DigestMissing,
+                    "the digest command no longer prints anything".to_owned(),
+                )
+            }
+            [] | [_] if shard.has_shrunk() => findings.untimed().undecided(
                 ReasonCode::DigestMissing,
                 format!(
                     "fewer servers hold a replica than the {} at the start; {COUNT_HINT}",
@@ -96,20 +98,15 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
             )),
             [(_, servers)] if servers.len() > 1 => replicas += servers.len(),
             [] | [_] => {}
-            _ if was_starved(context, digests, shard) => {
-                findings.undecided(ReasonCode::Starved, format!(
-                    "the digests differ, but the machine was overloaded, so a replica may only lag: {}",
-                    describe(shard)
-                ));
-            }
             _ if stable_us < ShardDigests::STABLE_US => {
+                let section = findings.missed_any(deadlines(context, digests, shard));
                 let problem = format!(
                     "the digests differ, but were still changing: {}",
                     describe(shard)
                 );
                 // A built-in digest has no state that moves, and a plan with a limit asks for a decision.
                 match probe.is_built_in() || shard.is_late {
-                    true => findings.undecided(ReasonCode::StillConverging, problem),
+                    true => section.undecided(ReasonCode::StillConverging, problem),
                     false => problems.push((ReasonCode::StillConverging, problem)),
                 }
             }
@@ -121,9 +118,10 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
                 let servers: Vec<String> = servers.map(|&it| it.to_owned()).collect();
                 replicas += classes.iter().map(|(_, it)| it.len()).sum::<usize>();
                 deviants += servers.len() as u64;
-                servers.iter().for_each(|it| findings.extent.add_server(it));
+                let section = findings.missed_any(deadlines(context, digests, shard));
+                servers.iter().for_each(|it| section.extent.add_server(it));
                 // Any fault of the run may be the cause.
-                findings.violate_during((digests.at_us, None), (0, digests.at_us), || Violation {
+                section.violate_during((digests.at_us, None), (0, digests.at_us), || Violation {
                     message: format!(
                         "the replicas differ, and did not change for {}: {}",
                         time(stable_us),
@@ -139,7 +137,7 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
     if findings.is_silent() {
         match problems.first() {
             Some((_, problem)) if probe.optional => return Some(findings.skipped(problem)),
-            Some((code, problem)) => findings.undecided(*code, problem.clone()),
+            Some((code, problem)) => findings.untimed().undecided(*code, problem.clone()),
             None if replicas == 0 => {
                 return Some(findings.skipped("no shard has two running replicas"));
             }
@@ -147,7 +145,8 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
         }
     }
     let replicas = replicas as u64;
-    findings.set_amount(Amount::new(deviants, "replica", "diverged").of(replicas));
+    let amount = Amount::new(deviants, "replica", "diverged");
+    findings.untimed().set_amount(amount.of(replicas));
     Some(findings.finish(
         replicas,
         format!("digests of {}", count(replicas, "replica")),
@@ -166,36 +165,34 @@ fn limit_us(context: &Context) -> u64 {
 }
 
 /// Reports digests that became equal, but only after `converged_within`.
-fn report_late(context: &Context, shard: &ShardDigests, findings: &mut Findings) {
+fn report_late(context: &Context, shard: &ShardDigests, findings: &mut TimedFindings) {
     let healed_us = context.history.phase(Phase::Drain).unwrap_or(0);
-    if !findings.excuse_delay((healed_us, shard.since_us), limit_us(context)) {
+    let limit_us = limit_us(context);
+    let section = findings.missed((healed_us, shard.since_us), limit_us);
+    section.violate_with(Some(shard.since_us), || {
         let (took, limit) = (
             time(shard.since_us.saturating_sub(healed_us)),
-            time(limit_us(context)),
+            time(limit_us),
         );
-        findings.violate_with(Some(shard.since_us), || {
-            format!("the replicas converged {took} after healing; the limit is {limit}")
-        });
-    }
+        format!("the replicas converged {took} after healing; the limit is {limit}")
+    });
 }
 
-/// Whether other work on the machine took the time in which the replicas had to converge, or to show progress.
-fn was_starved(context: &Context, digests: &Digests, shard: &ShardDigests) -> bool {
+/// The times in which the replicas had to converge, and to show progress, if they were over at the last digest.
+fn deadlines(context: &Context, digests: &Digests, shard: &ShardDigests) -> Vec<Deadline> {
     let healed_us = context.history.phase(Phase::Drain).unwrap_or(0);
     let limits = [
         (healed_us, limit_us(context)),
         (shard.since_us, ShardDigests::STABLE_US),
     ];
-    let is_cut_short = |(from_us, limit_us): (u64, u64)| {
-        let lost = CpuWait::total(
-            &context.history.circumstances.cpu_waits,
-            from_us,
-            digests.at_us,
-        );
-        digests.at_us.saturating_sub(from_us) >= limit_us
-            && (lost.usable_us() as f64) < MIN_USABLE_SHARE * limit_us as f64
-    };
-    !context.plan.expect.accepts("converged") && limits.into_iter().any(is_cut_short)
+    let over =
+        (limits.into_iter()).filter(|&(from_us, limit_us)| digests.at_us >= from_us + limit_us);
+    let deadlines = over.map(|(from_us, limit_us)| Deadline {
+        period_us: (from_us, digests.at_us),
+        limit_us,
+        needed_us: (MIN_USABLE_SHARE * limit_us as f64) as u64,
+    });
+    deadlines.collect()
 }
 
 /// ``s1, s3 printed `7`; s2 printed `9` ``
@@ -215,21 +212,22 @@ fn describe_difference(shard: &ShardDigests) -> String {
 }
 
 /// Adds to the first stale read of each check that the replicas differ, if the digests or else the final reads show it.
-pub(super) fn mention_divergence(context: &Context, checks: &mut [CheckResult]) {
-    let is_stale =
-        |it: &CheckResult| it.outcome == Outcome::Violated && it.spec().has(Tag::ShowsDivergence);
-    if !checks.iter().any(is_stale) {
+pub(super) fn mention_divergence(context: &Context, reports: &mut [CheckReport]) {
+    let is_stale = |it: &CheckResult| it.is_violated() && it.spec().has(Tag::ShowsDivergence);
+    if !reports.iter().any(|report| is_stale(report)) {
         return;
     }
-    let converged = checks.iter().find(|check| check.id() == CheckId::Converged);
-    let note = match converged.map(|check| check.outcome) {
+    let converged = reports
+        .iter()
+        .find(|report| report.id() == CheckId::Converged);
+    let note = match converged.map(|report| context.weigh(report).outcome) {
         Some(Outcome::Violated) => "; the replicas differ permanently: see `converged`",
         Some(Outcome::Holds) => return,
         _ if final_reads_disagree(context) => "; the replicas differ: their final reads disagree",
         _ => return,
     };
-    let stale = checks.iter_mut().filter(|check| is_stale(check));
-    for violation in stale.filter_map(|check| check.violations.first_mut()) {
+    let stale = reports.iter_mut().filter(|report| is_stale(report));
+    for violation in stale.filter_map(|report| report.result.violations.first_mut()) {
         violation.message = violation.message.trim_end_matches('.').to_owned() + note;
     }
 }

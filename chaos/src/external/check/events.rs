@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use paxosctl_text::sanitize;
 
 use super::context::Context;
+use super::{Condition, is_complete};
+use crate::check::{EvidenceGap, Relevance};
 use crate::plan::Requirement;
 use crate::saved::record::{Fact, Record};
-use crate::saved::result::{CheckId, CheckResult, Conclusion, ReasonCode, RunResult, Verdict};
+use crate::saved::result::{CheckId, CheckResult, Conclusion, ReasonCode};
 use crate::system::EventSource;
 
 /// The occurrences of each named event that the run could observe.
@@ -25,12 +27,14 @@ pub(super) fn counts(context: &Context) -> BTreeMap<String, u64> {
     counts
 }
 
-/// `result` has the verdict of all other checks.
-pub(super) fn check(context: &Context, result: &RunResult) -> Option<CheckResult> {
+pub(super) fn check(context: &Context, counts: &BTreeMap<String, u64>) -> Option<Condition> {
     let required = context.plan.required_events();
+    if required.is_empty() {
+        return None;
+    }
     let missing = required
         .iter()
-        .filter_map(|(name, event)| match result.events.get(*name) {
+        .filter_map(|(name, event)| match counts.get(*name) {
             Some(1..) => None,
             None if event.source == EventSource::Function => Some(format!(
                 "`{name}` can be observed only with --sim, in an executable with symbols"
@@ -42,29 +46,32 @@ pub(super) fn check(context: &Context, result: &RunResult) -> Option<CheckResult
                 "`{name}` never occurred: no server {event} during the run"
             )),
         });
-    let missing = Vec::from_iter(missing).join("; ");
-    let (conclusion, evidence) = match (context.plan.events.requirement, result.verdict) {
-        _ if required.is_empty() => return None,
-        _ if missing.is_empty() => (
-            Conclusion::Holds,
-            Vec::from_iter(required.keys().map(|it| it.as_str())).join(", "),
-        ),
-        (Requirement::Run, Verdict::Pass) => {
-            (Conclusion::Inconclusive(ReasonCode::EventMissing), missing)
+    let missing = sanitize(&Vec::from_iter(missing).join("; "));
+    let mut gaps = Vec::new();
+    let (conclusion, evidence, comparisons) = match context.plan.events.requirement {
+        _ if missing.is_empty() => {
+            let names = Vec::from_iter(required.keys().map(|name| sanitize(name)));
+            (Conclusion::Holds, names.join(", "), names.len() as u64)
         }
-        (Requirement::Series, _) => (
+        Requirement::Series => (
             Conclusion::Skipped,
             format!("{missing}; one run of the series suffices"),
+            0,
         ),
-        _ => (Conclusion::Skipped, missing),
+        Requirement::Run if is_complete(context) && context.plan.expect.violated.is_empty() => {
+            gaps.push(EvidenceGap {
+                check: CheckId::Events,
+                reason: ReasonCode::EventMissing,
+                text: missing.clone(),
+                relevance: Relevance::IfNothingElse,
+            });
+            (Conclusion::Skipped, missing, 0)
+        }
+        _ => (Conclusion::Skipped, missing, 0),
     };
-    let comparisons = if conclusion == Conclusion::Holds {
-        required.len() as u64
-    } else {
-        0
-    };
-    Some(CheckResult {
+    let check = CheckResult {
         comparisons: Some(comparisons),
-        ..CheckResult::new(CheckId::Events, conclusion, sanitize(&evidence))
-    })
+        ..CheckResult::new(CheckId::Events, conclusion, evidence)
+    };
+    Some(Condition { check, gaps })
 }

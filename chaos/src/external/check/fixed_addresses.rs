@@ -3,38 +3,32 @@
 use paxosctl_text::{sanitize, timestamp};
 
 use super::context::Context;
-use crate::check::doubt::{Doubt, has_crash};
+use crate::check::Disturbance;
+use crate::check::nodes_alive::has_crash;
 use crate::check::spec::{Subject, Timing};
-use crate::saved::result::CheckResult;
 use crate::saved::result::ReasonCode::FixedAddresses;
+use crate::saved::result::{CheckId, CheckResult};
 
-/// Withdraws the failures to start, to recover or to serve that follow the first move. A crash is a bug at any address.
-pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
-    let description = context.plan.system.description();
-    let (Some(moved), Some(description)) =
-        (context.circumstances.new_addresses.first(), description)
-    else {
-        return Vec::new();
-    };
-    if !description.fixes_addresses() {
-        return Vec::new();
+/// Explains the failures to start, to recover or to serve that follow the first move. A crash is a bug at any address.
+pub(super) fn disturbance<'a>(context: &'a Context) -> Option<Disturbance<'a>> {
+    let moved = context.circumstances.new_addresses.first()?;
+    if !context.plan.system.description()?.fixes_addresses() {
+        return None;
     }
-    let explained = checks.iter().filter(|check| {
-        let needs_peers = match check.property.as_str() {
-            "nodes-alive" => !has_crash(context),
-            "agreement" => true,
+    let explain = |check: &CheckResult| {
+        let needs_peers = match check.id() {
+            CheckId::NodesAlive => !has_crash(context),
+            CheckId::Agreement => true,
             _ => check.spec().timing != Timing::Untimed && check.spec().subject != Subject::Data,
         };
-        needs_peers
-            && check.observed_us() > moved.at_us
-            && !context.plan.expect.accepts(&check.property)
-    });
-    let text = format!(
-        "possibly because the description names servers by IP address, and {} moved at {}",
-        sanitize(&moved.server),
-        timestamp(moved.at_us)
-    );
-    let doubts =
-        explained.map(|check| Doubt::withdrawing(FixedAddresses, &check.property, text.clone()));
-    doubts.collect()
+        needs_peers.then(|| {
+            format!(
+                "possibly because the description names servers by IP address, and {} moved at {}",
+                sanitize(&moved.server),
+                timestamp(moved.at_us)
+            )
+        })
+    };
+    let disturbance = Disturbance::new(FixedAddresses, explain);
+    Some(disturbance.beginning_at(moved.at_us).sparing_expected())
 }

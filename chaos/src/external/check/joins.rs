@@ -10,9 +10,9 @@ use paxosctl_judge::workloads::Operation;
 use paxosctl_text::sanitize;
 
 use super::context::Context;
-use crate::check::Doubt;
+use crate::check::{EvidenceGap, Relevance};
 use crate::saved::record::Service;
-use crate::saved::result::ReasonCode;
+use crate::saved::result::{CheckId, ReasonCode};
 
 const CHANGED_DIGEST: &str = "a `digest` that ends up different from an empty server's";
 
@@ -94,9 +94,9 @@ fn list(servers: &[&str]) -> String {
     sanitize(&servers.join(", ")).to_string()
 }
 
-/// Blocks the pass of a run that may have tested a single server. With more initial members, the roll call tells whether new
+/// The gap of a run that may have tested a single server. With more initial members, the roll call tells whether new
 /// servers must answer.
-pub(super) fn doubt(context: &Context) -> Option<Doubt> {
+pub(super) fn gap(context: &Context) -> Option<EvidenceGap> {
     let added = added_servers(context);
     if is_growth_confirmed(context, &added)? {
         return None;
@@ -112,11 +112,12 @@ pub(super) fn doubt(context: &Context) -> Option<Doubt> {
         "nothing shows that {} joined: no new server is known to have {lack}, or printed a `digest` of the first server's writes",
         list(&added)
     );
-    Some(Doubt::blocking(
-        ReasonCode::JoinUnconfirmed,
-        "settled",
+    Some(EvidenceGap {
+        check: CheckId::Settled,
+        reason: ReasonCode::JoinUnconfirmed,
         text,
-    ))
+        relevance: Relevance::Always,
+    })
 }
 
 /// The notes on new servers that the run could not check completely.

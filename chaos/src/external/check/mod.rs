@@ -4,7 +4,7 @@ mod agreement;
 mod allowed_exits;
 mod assertions;
 mod broadcast_cost;
-pub(crate) mod claimed;
+mod claimed;
 mod clock_skew;
 mod commands;
 mod context;
@@ -22,6 +22,7 @@ mod forbidden_events;
 mod growth;
 mod idle_keys;
 mod ignored_keys;
+mod imported;
 mod joins;
 mod loss;
 mod omitted_faults;
@@ -40,6 +41,7 @@ mod write_stall;
 
 pub use context::Context;
 pub use error_rate::{is_connection_error, is_error_response};
+pub use imported::judge_operations;
 
 use paxosctl_judge::workloads;
 use paxosctl_judge::workloads::OpKind;
@@ -48,17 +50,17 @@ use paxosctl_text::{count, timestamp};
 use super::OpHistory;
 use crate::check::outages::{self, Evidence, Limit};
 use crate::check::{
-    self, Doubt, ack_latency, acked_share, decide_verdict, empty_result, fault_effective,
-    nodes_alive, traffic,
+    self, CheckReport, Disturbance, EvidenceGap, Examination, Relevance, ack_latency, acked_share,
+    common_rows, fault_effective, nodes_alive, traffic,
 };
 use crate::plan::{Plan, TrafficAction};
 use crate::saved::history::HistoryEnding;
 use crate::saved::result::ReasonCode::{
-    FailedFast, FinalReads, KeysUnread, NothingCompared, TooManyErrors, WritesStalled,
+    FailedFast, FinalReads, KeysUnread, TooManyErrors, WritesStalled,
 };
-use crate::saved::result::{CheckId, CheckResult, Conclusion, OpDamage, Outcome, RunResult};
+use crate::saved::result::{CheckId, CheckResult, Conclusion, FaultRow, OpDamage, RunResult};
 use crate::system::Claim;
-use crate::workload::{Model, ModelExt, SessionState, Workload};
+use crate::workload::{ModelExt, SessionState, Workload};
 
 /// Checks a run against its plan.
 pub fn judge(history: &OpHistory, plan: &Plan) -> RunResult {
@@ -67,19 +69,105 @@ pub fn judge(history: &OpHistory, plan: &Plan) -> RunResult {
 
 /// Like [`judge`], with a context that the caller can reuse.
 pub fn judge_context(context: &Context) -> RunResult {
+    examine(context).conclude()
+}
+
+/// Runs all checks, and collects what else bears on the verdict.
+pub fn examine<'a>(context: &'a Context) -> Examination<'a> {
+    let limits =
+        Limit::all(context.plan).map(|limit| (limit, outage_scopes::evidence(context, limit, &[])));
+    let limits = Vec::from_iter(limits);
+    let first_limit = limits.first().map(|(_, evidence)| evidence);
+    let mut rows = report_rows(context, first_limit);
+    let mut reports = Vec::from_iter(
+        safety_checks(context, &rows)
+            .into_iter()
+            .map(CheckReport::from),
+    );
+    // Liveness is not checked in an interrupted run.
+    if is_complete(context) {
+        reports.extend(liveness_checks(context, &limits));
+        digests::mention_divergence(context, &mut reports);
+    } else if context.circumstances.failed_fast {
+        let reason = "the run ended early, after a violation (`fail_fast`)";
+        let conclusion = Conclusion::Inconclusive(FailedFast);
+        reports.push(CheckResult::new(CheckId::Settled, conclusion, reason.to_owned()).into());
+    }
+    rows.notes = notes(context, first_limit, &reports);
+    let mut gaps = gaps(context, &reports);
+    let storage = storage::check(context, &reports);
+    let storage_disturbance = storage.as_ref().and_then(storage::disturbance);
+    let conditions = [
+        storage,
+        clock_skew::check(context),
+        events::check(context, &rows.events),
+    ];
+    for condition in conditions.into_iter().flatten() {
+        reports.push(condition.check.into());
+        gaps.extend(condition.gaps);
+    }
+
+    let mut examination = Examination::new(context, rows, reports);
+    examination.case.gaps = gaps;
+    examination
+        .case
+        .disturbances
+        .extend(disturbances(context).chain(storage_disturbance));
+    examination.add_common_disturbances(context, final_reads_end_us(context));
+    examination
+}
+
+/// A check of the test's own conditions. It is never violated, and leaves it to its gaps to prevent a pass.
+struct Condition {
+    check: CheckResult,
+    gaps: Vec<EvidenceGap>,
+}
+
+fn is_complete(context: &Context) -> bool {
+    context.history.ending == HistoryEnding::Complete
+}
+
+fn safety_checks(context: &Context, rows: &RunResult) -> Vec<CheckResult> {
     let mut checks = workload(context);
     mention_recreation(context, &mut checks);
     checks.extend(commands::checks(context));
     let processes = context.history.header.servers.len() + context.history.asked.clients.len();
     checks.push(nodes_alive::check(context, processes));
-    let panics = forbidden_events::panics(context);
-    checks.extend(forbidden_events::check(context, &panics));
-    let assertions = assertions::rows(context);
-    checks.extend(assertions::check(context, &assertions));
-    let mut doubts = Vec::new();
-    let limits =
-        Limit::all(context.plan).map(|limit| (limit, outage_scopes::evidence(context, limit, &[])));
-    let limits = Vec::from_iter(limits);
+    checks.extend(forbidden_events::check(context, &rows.panics));
+    checks.extend(assertions::check(context, &rows.assertions));
+    checks
+}
+
+fn disturbances<'a>(context: &'a Context) -> impl Iterator<Item = Disturbance<'a>> {
+    let disturbances = [
+        convergence::unstarted_voter(context),
+        sidecar_exits::disturbance(context),
+        fixed_addresses::disturbance(context),
+        omitted_faults::disturbance(context),
+        unmatched_answer::disturbance(context),
+    ];
+    disturbances.into_iter().flatten()
+}
+
+fn gaps(context: &Context, reports: &[CheckReport]) -> Vec<EvidenceGap> {
+    let mut gaps = Vec::from_iter(unmatched_answer::gap(context, reports));
+    if is_complete(context) {
+        gaps.extend(joins::gap(context));
+        gaps.extend(restores::gaps(context));
+        gaps.extend(traffic_shortfall(context));
+        gaps.extend(claimed::gap(
+            context,
+            reports.iter().map(|report| &report.result),
+        ));
+    }
+    gaps
+}
+
+fn notes(
+    context: &Context,
+    first_limit: Option<&Evidence>,
+    reports: &[CheckReport],
+) -> Vec<String> {
     let mut notes = allowed_exits::notes(context);
     notes.extend(commands::notes(context));
     notes.extend(restores::notes(context));
@@ -89,99 +177,55 @@ pub fn judge_context(context: &Context) -> RunResult {
                 .to_owned(),
         );
     }
-    // Liveness is not checked in an interrupted run.
-    if context.history.ending == HistoryEnding::Complete {
-        checks.push(convergence::check(context));
-        checks.extend(liveness_checks(context, &limits));
-        digests::mention_divergence(context, &mut checks);
-        doubts.extend(convergence::doubt(context));
-        doubts.extend(sidecar_exits::doubts(context, &checks));
-        notes.extend(
-            limits
-                .first()
-                .and_then(|(_, evidence)| outages::unprobed_note(context, evidence)),
-        );
-        notes.extend(convergence::untested_writes_note(context));
-        doubts.extend(joins::doubt(context));
-        doubts.extend(restores::doubts(context));
-        notes.extend(joins::notes(context));
-        notes.extend(services::stuck_clients_note(context));
-        // Failing operations may be the cause that a check had nothing to compare.
-        let has_operations = commands::are_operations_complete(context);
-        let is_open = |check: &CheckResult| check.passes() || check.is_vacuous();
-        if has_operations && checks.iter().all(is_open) {
-            doubts.extend(traffic_shortfall(context));
-        }
-        if would_pass(&checks) {
-            doubts.extend(claimed::doubt(
-                &checks,
-                context.plan.workload,
-                context.claim,
-            ));
-        }
-        if has_operations && would_pass(&checks) {
-            let writes = context
-                .own_ops()
-                .filter(|it| outage_scopes::stores(context, it));
-            notes.extend(traffic::unexercised_note(
-                context,
-                writes.map(|it| context.request(it)),
-            ));
-        }
-    } else if context.circumstances.failed_fast {
-        let reason = "the run ended early, after a violation (`fail_fast`)";
-        let conclusion = Conclusion::Inconclusive(FailedFast);
-        checks.push(CheckResult::new(
-            CheckId::Settled,
-            conclusion,
-            reason.to_owned(),
+    if !is_complete(context) {
+        return notes;
+    }
+    notes.extend(first_limit.and_then(|evidence| outages::unprobed_note(context, evidence)));
+    notes.extend(convergence::untested_writes_note(context));
+    notes.extend(joins::notes(context));
+    notes.extend(services::stuck_clients_note(context));
+    if commands::are_operations_complete(context) && reports.iter().all(|report| report.passes()) {
+        let writes = (context.own_ops()).filter(|it| outage_scopes::stores(context, it));
+        notes.extend(traffic::unexercised_note(
+            context,
+            writes.map(|it| context.request(it)),
         ));
     }
-    doubts.extend(fixed_addresses::doubts(context, &checks));
-    doubts.extend(omitted_faults::doubts(context, &checks));
-    doubts.extend(unmatched_answer::doubts(context, &checks));
+    notes
+}
+
+/// The result without its checks, notes and verdict.
+fn report_rows(context: &Context, first_limit: Option<&Evidence>) -> RunResult {
+    let groups = rows::groups(context);
+    RunResult {
+        replicas: rows::servers(context),
+        faults: fault_rows(context, first_limit),
+        traffic: rows::traffic(context),
+        clients: rows::clients(context),
+        errors: rows::errors(context),
+        assertions: assertions::rows(context),
+        panics: forbidden_events::panics(context),
+        longest_delay: check::deviation::longest_delay(context),
+        overrides: crate::plan::overrides(context.plan),
+        write_stall: write_stall::find(context),
+        has_closing_write: write_stall::has_closing_write(context),
+        leader_keys: rows::leader_keys(context, &groups),
+        groups,
+        events: events::counts(context),
+        ..common_rows(context)
+    }
+}
+
+fn fault_rows(context: &Context, first_limit: Option<&Evidence>) -> Vec<FaultRow> {
     let mut faults = check::fault_rows(context, context);
-    if let Some((_, evidence)) = limits.first() {
+    if let Some(evidence) = first_limit {
         outages::time_recoveries(evidence, &mut faults);
     }
     storage::annotate(context, &mut faults);
     clock_skew::annotate(context, &mut faults);
     check::deviation::annotate(context, &mut faults);
     rows::add_presumed_leaders(context, &mut faults);
-    let mut result = RunResult {
-        replicas: rows::servers(context),
-        faults,
-        notes,
-        traffic: rows::traffic(context),
-        clients: rows::clients(context),
-        errors: rows::errors(context),
-        ..empty_result(context)
-    };
-    result.assertions = assertions;
-    result.panics = panics;
-    result.longest_delay = check::deviation::longest_delay(context);
-    result.overrides = crate::plan::overrides(context.plan);
-    result.write_stall = write_stall::find(context);
-    result.has_closing_write = write_stall::has_closing_write(context);
-    result.groups = rows::groups(context);
-    result.leader_keys = rows::leader_keys(context, &result.groups);
-    result.extend(checks);
-
-    check::doubt::qualify(
-        context,
-        context,
-        final_reads_end_us(context),
-        &mut result,
-        doubts,
-    );
-    result.extend(storage::check(context, &result.checks));
-    result.extend(clock_skew::check(context, &result.checks));
-    result.events = events::counts(context);
-    decide_verdict(&mut result, &context.history.course, context.plan);
-    if let Some(check) = events::check(context, &result) {
-        result.add(check, &context.history.course, context.plan);
-    }
-    result
+    faults
 }
 
 /// The end of the final reads, if digests or final polls followed them.
@@ -206,106 +250,28 @@ fn mention_recreation(context: &Context, checks: &mut [CheckResult]) {
     }
 }
 
-/// Blocks the pass of a run that tested next to nothing. A run that does not pass has a better reason.
-fn traffic_shortfall(context: &Context) -> Option<Doubt> {
-    let doubt = |code, text: Option<String>| Some(Doubt::blocking(code, "traffic", text?));
+/// The gap of a run that tested next to nothing. Failing operations may be the cause that a check had nothing to compare.
+fn traffic_shortfall(context: &Context) -> Option<EvidenceGap> {
+    if !commands::are_operations_complete(context) {
+        return None;
+    }
+    let gap = |reason, text: Option<String>| {
+        Some(EvidenceGap {
+            check: CheckId::Traffic,
+            reason,
+            text: text?,
+            relevance: Relevance::IfChecksAreVacuous,
+        })
+    };
     let faults_us = context.history.fault_intervals_us();
-    doubt(
+    gap(
         TooManyErrors,
         error_rate::excess(context, faults_us.clone()),
     )
-    .or_else(|| doubt(FinalReads, reads_observed::unanswered_final_reads(context)))
-    .or_else(|| doubt(KeysUnread, reads_observed::unread_registers(context)))
-    .or_else(|| doubt(TooManyErrors, error_rate::unwritten_key(context, faults_us)))
-    .or_else(|| doubt(WritesStalled, write_stall::unresolved(context)))
-}
-
-fn would_pass(checks: &[CheckResult]) -> bool {
-    checks.iter().all(CheckResult::passes)
-}
-
-/// Checks an imported history, of which only the operations and their workload are known. A history in which no
-/// check made a comparison is inconclusive.
-pub fn judge_operations(context: &Context, requested: &Workload) -> RunResult {
-    let mut checks = match requested {
-        Workload::Planned(_) => workload(context),
-        Workload::Foreign(_) => operations(context, requested),
-    };
-    if context.plan.workload == Model::Counter
-        && context.workload.is_linearizable()
-        && !context.workload.is_run()
-    {
-        // `stale` checks every read, so no final read is needed (as in Jepsen's `counter` checker).
-        let open = |check: &&mut CheckResult| {
-            check.id() == CheckId::Lost && check.outcome == Outcome::Inconclusive
-        };
-        for check in checks.iter_mut().filter(open) {
-            check.skip(check.evidence.clone());
-        }
-    }
-    let mut doubts = Vec::new();
-    let untested = |check: &CheckResult, text: &str| {
-        Doubt::blocking(NothingCompared, &check.property, text.to_owned())
-    };
-    if checks
-        .iter()
-        .all(|check| check.outcome == Outcome::NotJudged)
-    {
-        // The reason of the first check is as good as any other.
-        doubts.extend(checks.first().map(|first| untested(first, &first.evidence)));
-    } else if let (Workload::Planned(model), true) = (requested, would_pass(&checks)) {
-        doubts.extend(claimed::doubt(&checks, *model, context.claim));
-    }
-    // The other Jepsen checkers of sets judge a read whenever it was made.
-    let needs_later_read =
-        matches!(requested, Workload::Planned(_)) || requested.model() != Model::Set;
-    if needs_later_read
-        && doubts.is_empty()
-        && would_pass(&checks)
-        && claimed::reads_precede_writes(context)
-    {
-        let holding = checks
-            .iter()
-            .filter(|check| check.outcome == Outcome::Holds);
-        doubts.extend(holding.map(|check| untested(check, "nothing was read after a write")));
-    }
-    check::doubt::apply(&mut checks, &doubts);
-    if let Some(faults_us) = &context.exported_faults_us
-        && would_pass(&checks)
-    {
-        let errors = error_rate::excess(context, faults_us.clone());
-        let shortfall = errors
-            .map(|text| (TooManyErrors, text))
-            .or_else(|| Some((KeysUnread, reads_observed::unread_registers(context)?)));
-        checks.extend(shortfall.map(|(code, text)| {
-            CheckResult::new(CheckId::Traffic, Conclusion::Inconclusive(code), text)
-                .with_comparisons(0)
-        }));
-    }
-    let mut result = RunResult {
-        traffic: rows::traffic(context),
-        clients: rows::clients(context),
-        errors: rows::errors(context),
-        windows: Vec::new(),
-        ..empty_result(context)
-    };
-    result.extend(checks);
-    for violation in result
-        .checks
-        .iter_mut()
-        .flat_map(|check| &mut check.violations)
-    {
-        // The faults that were active at that time are unknown.
-        violation.at_us = None;
-    }
-    if !context.history.asked.is_timed() {
-        for damage in result.damages_mut() {
-            (damage.from_us, damage.to_us) = (None, None);
-            (damage.observed_us, damage.first_observed_us) = (None, None);
-        }
-    }
-    decide_verdict(&mut result, &context.history.course, context.plan);
-    result
+    .or_else(|| gap(FinalReads, reads_observed::unanswered_final_reads(context)))
+    .or_else(|| gap(KeysUnread, reads_observed::unread_registers(context)))
+    .or_else(|| gap(TooManyErrors, error_rate::unwritten_key(context, faults_us)))
+    .or_else(|| gap(WritesStalled, write_stall::unresolved(context)))
 }
 
 /// The checks that the workload's model and the system's claim require.
@@ -368,23 +334,24 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
     checks.collect()
 }
 
-/// The liveness checks that follow `settled`.
-fn liveness_checks(context: &Context, limits: &[(Limit, Evidence)]) -> Vec<CheckResult> {
+fn liveness_checks<'a>(context: &'a Context, limits: &[(Limit, Evidence)]) -> Vec<CheckReport<'a>> {
     let check_limit = |check| {
         let (limit, evidence) = limits.iter().find(|it| it.0.check() == check)?;
         Some(outages::check(context, *limit, evidence))
     };
-    let mut checks = Vec::from_iter(digests::check(context));
-    checks.extend(expected_read::check(context));
-    checks.extend(check_acked_share(context));
-    checks.extend(check_limit(CheckId::Unavailable));
     let requests = context
         .service_ops()
         .map(|(_, op)| context.history.open_request(op, op.returned_us));
-    checks.extend(ack_latency::check(context, &context.latencies(), requests));
-    checks.extend(broadcast_cost::check(context));
-    checks.extend(check_limit(CheckId::Recovered));
-    checks.extend(error_limit::check(context));
+    let latencies = ack_latency::check(context, &context.latencies(), requests);
+    let mut reports = vec![convergence::check(context)];
+    reports.extend(digests::check(context));
+    reports.extend(expected_read::check(context).map(CheckReport::from));
+    reports.extend(check_acked_share(context).map(CheckReport::from));
+    reports.extend(check_limit(CheckId::Unavailable));
+    let costs = latencies.into_iter().chain(broadcast_cost::check(context));
+    reports.extend(costs.map(CheckReport::from));
+    reports.extend(check_limit(CheckId::Recovered));
+    let mut checks = Vec::from_iter(error_limit::check(context));
     checks.extend(growth::checks(context));
     checks.extend(no_ack_during(context));
     checks.push(fault_effective::check(context, context));
@@ -394,7 +361,8 @@ fn liveness_checks(context: &Context, limits: &[(Limit, Evidence)]) -> Vec<Check
     let requests = context.own_ops().map(|it| context.request(it));
     let of_operations = || traffic::check(context, requests, &unanswered, reasons);
     checks.push(commands::traffic(context, of_operations));
-    checks
+    reports.extend(checks.into_iter().map(CheckReport::from));
+    reports
 }
 
 fn check_acked_share(context: &Context) -> Option<CheckResult> {

@@ -6,39 +6,38 @@
 use paxosctl_text::sanitize;
 
 use super::context::Context;
-use crate::check::Doubt;
-use crate::check::doubt::has_crash;
+use crate::check::Disturbance;
+use crate::check::nodes_alive::has_crash;
 use crate::check::presuppositions::{fault_dependency, retain_only};
 use crate::fault::FaultEffect;
 use crate::plan::{Fault, Plan, Trigger, unsafe_action};
 use crate::saved::history::micros;
 use crate::saved::result::ReasonCode::OmittedFault;
-use crate::saved::result::{CheckId, CheckResult, Outcome};
+use crate::saved::result::{CheckId, CheckResult};
 use crate::under_test::{Action, NodeChange};
 
-/// Makes inconclusive the violated `checks` that may follow from a planned fault without a target, whose trigger never fired, or whose
-/// command failed.
-pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
-    let mut doubts = Vec::new();
+/// Explains the violations that may follow from a planned fault without a target, whose trigger never fired, or whose command failed.
+pub(super) fn disturbance<'a>(context: &'a Context) -> Option<Disturbance<'a>> {
     let omissions = omissions(context);
+    if omissions.is_empty() {
+        return None;
+    }
     // A server rightly refuses to start on what a failed backup or restore has left.
     let may_exit =
         !has_crash(context) && context.plan.faults.iter().any(|it| it.restores.is_some());
-    let is_suspect = |check: &&CheckResult| {
-        check.outcome == Outcome::Violated && (check.id() != CheckId::NodesAlive || may_exit)
-    };
-    for check in checks.iter().filter(is_suspect) {
+    let explain = move |check: &CheckResult| {
+        if !check.is_of_history() || (check.id() == CheckId::NodesAlive && !may_exit) {
+            return None;
+        }
         let earlier = omissions
             .iter()
             .filter(|(due_us, _)| *due_us <= check.observed_us());
         let earlier: Vec<&Fault> = earlier.map(|(_, fault)| *fault).collect();
-        if let Some((omitted, dependency)) = dependency(context.plan, check, &earlier) {
-            let omitted = sanitize(&omitted.id);
-            let text = format!("{omitted} did not go as planned, and {dependency}");
-            doubts.push(Doubt::withdrawing(OmittedFault, &check.property, text));
-        }
-    }
-    doubts
+        let (omitted, dependency) = dependency(context.plan, check, &earlier)?;
+        let omitted = sanitize(&omitted.id);
+        Some(format!("{omitted} did not go as planned, and {dependency}"))
+    };
+    Some(Disturbance::new(OmittedFault, explain))
 }
 
 /// The planned faults that were not injected, and the failed actions that are not `safe`, each with the time at which it was due. For a

@@ -3,14 +3,13 @@
 use paxosctl_judge::workloads::OpKind;
 use paxosctl_text::{count, timestamp};
 
-use super::claimed::deciding_checks;
 use super::context::Context;
-use crate::check::Doubt;
+use crate::check::{EvidenceGap, Relevance};
 use crate::run::restores::completed;
 use crate::saved::result::ReasonCode::NoDataAcrossFault;
 
-/// Blocks the pass of a run in which the restore of an empty backup would not have shown.
-pub(super) fn doubts(context: &Context) -> Vec<Doubt> {
+/// The gaps of a run in which the restore of an empty backup would not have shown.
+pub(super) fn gaps(context: &Context) -> Vec<EvidenceGap> {
     let restores = completed(context.plan, &context.injections);
     let mut untested = restores.iter();
     let Some((injection, _)) = untested.find(|(_, it)| !it.is_tested(&context.workload)) else {
@@ -21,10 +20,14 @@ pub(super) fn doubts(context: &Context) -> Vec<Doubt> {
          leave some of those keys unchanged",
         injection.describe()
     );
-    let checks = deciding_checks(context.plan.workload, context.claim).into_iter();
-    checks
-        .map(|check| Doubt::blocking(NoDataAcrossFault, check, text.clone()))
-        .collect()
+    let checks = context.claim.deciding_checks(context.plan.workload);
+    let gaps = checks.into_iter().map(|check| EvidenceGap {
+        check,
+        reason: NoDataAcrossFault,
+        text: text.clone(),
+        relevance: Relevance::Always,
+    });
+    gaps.collect()
 }
 
 pub(super) fn notes(context: &Context) -> Vec<String> {

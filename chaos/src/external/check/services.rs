@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_judge::workloads::{Amount, OpKind, Operation};
+use paxosctl_judge::workloads::{OpKind, Operation};
 use paxosctl_text::{count, percent, sanitize, time, truncate};
 use serde_json::Value as Json;
 
 use super::context::Context;
 use super::error_rate::{MAX_CHARS, is_error};
 use super::outage_scopes::stores;
-use crate::check::Findings;
+use crate::check::TimedFindings;
 use crate::saved::history::micros;
 use crate::saved::record::{ErrorCount, Fact, LastingErrors, Retries, Service, StuckClient};
 use crate::saved::result::{ReasonCode, Violation};
@@ -47,7 +47,7 @@ struct Failure {
 }
 
 /// `healed_us` is the time from which `settle` ran.
-pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) {
+pub(super) fn check(context: &Context, healed_us: u64, findings: &mut TimedFindings) {
     let mut failures = Vec::new();
     for record in &context.history.records {
         let waited = describe_wait(context, record.at_us.saturating_sub(healed_us));
@@ -68,7 +68,9 @@ pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) 
                     "{}; to rule out the removed server, let the client name its `server` in each response",
                     describe_errors(errors)
                 );
-                findings.undecided(ReasonCode::TooManyErrors, text);
+                findings
+                    .untimed()
+                    .undecided(ReasonCode::TooManyErrors, text);
                 continue;
             }
             Fact::LastingErrors(errors) if errors.latest.differs_significantly(errors.earlier) => (
@@ -77,7 +79,7 @@ pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) 
                 None,
             ),
             Fact::LastingErrors(errors) => {
-                findings.undecided(
+                findings.untimed().undecided(
                     ReasonCode::NoTrafficAtFault,
                     format!("{}, which are too few to compare", describe_errors(errors)),
                 );
@@ -106,27 +108,24 @@ pub(super) fn check(context: &Context, healed_us: u64, findings: &mut Findings) 
     if failures.is_empty() {
         failures = stranded_in_traffic(context);
     }
-    failures.retain(|failure| !findings.excuse_delay(failure.period_us, failure.limit_us));
-    if findings.count() == 0 {
-        findings.set_amount(Amount::new(
-            failures.len() as u64,
-            "service",
-            "did not come back",
-        ));
-    }
+    let is_first = !findings.is_violated();
     for Failure {
         message,
         server,
         period_us,
-        ..
+        limit_us,
     } in failures
     {
-        findings.violate_during((period_us.1, server.as_deref()), period_us, || Violation {
+        let section = findings.missed(period_us, limit_us);
+        section.violate_during((period_us.1, server.as_deref()), period_us, || Violation {
             message,
             servers: Vec::from_iter(server.clone()),
             at_us: Some(period_us.1),
             ..Violation::default()
         });
+        if is_first {
+            section.count_as(None, "service", "did not come back");
+        }
     }
 }
 

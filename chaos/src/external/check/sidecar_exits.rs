@@ -7,13 +7,13 @@ use paxosctl_text::{sanitize, timestamp};
 
 use super::context::Context;
 use super::outage_scopes::evidence;
-use crate::check::Doubt;
+use crate::check::Disturbance;
 use crate::check::outages::{self, Limit};
 use crate::check::spec::Timing;
 use crate::external::OpHistory;
 use crate::saved::history::Phase;
+use crate::saved::result::CheckResult;
 use crate::saved::result::ReasonCode::SidecarExited;
-use crate::saved::result::{CheckResult, Outcome};
 
 /// The time from a sidecar's exit until it was ready again.
 struct Outage<'a> {
@@ -39,46 +39,56 @@ fn outages(history: &OpHistory) -> Vec<Outage<'_>> {
     outages
 }
 
-/// Makes inconclusive the violated liveness `checks` that an outage can explain.
-pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
-    let mut doubts = Vec::new();
+/// Explains the liveness violations during which a sidecar was down.
+pub(super) fn disturbance<'a>(context: &'a Context) -> Option<Disturbance<'a>> {
+    let outages = outages(context.history);
+    if outages.is_empty() {
+        return None;
+    }
+    let explain = move |check: &CheckResult| {
+        let outage = cause(context, &outages, check)?;
+        Some(format!(
+            "possibly because the sidecar {} exited at {}",
+            sanitize(outage.sidecar),
+            timestamp(outage.from_us)
+        ))
+    };
+    Some(Disturbance::new(SidecarExited, explain))
+}
+
+fn cause<'a>(
+    context: &Context,
+    outages: &'a [Outage],
+    check: &CheckResult,
+) -> Option<&'a Outage<'a>> {
     let history = context.history;
-    let outages = outages(history);
-    let is_violated = |check: &CheckResult| check.outcome == Outcome::Violated;
-    if outages.is_empty() || !checks.iter().any(is_violated) {
-        return doubts;
-    }
-    let spans = Vec::from_iter(outages.iter().map(|it| (it.from_us, it.to_us)));
     let phase_us = |phase| history.phase(phase).unwrap_or(history.end_us);
-    for check in checks.iter().filter(|check| is_violated(check)) {
-        let is_explained = match Limit::all(context.plan).find(|it| it.check() == check.id()) {
-            Some(limit) => !is_violated(&outages::check(
-                context,
-                limit,
-                &evidence(context, limit, &spans),
-            )),
-            // These checks excuse no period.
-            None => {
-                matches!(check.spec().timing, Timing::Service | Timing::AckLatency)
-            }
-        };
-        let cause = outages.iter().find(|outage| match check.spec().timing {
-            Timing::Readiness => {
-                let roll_call_us = history.circumstances.roll_call.as_ref().map(|it| it.to_us);
-                outage.from_us < roll_call_us.unwrap_or(phase_us(Phase::Converged))
-                    && outage.to_us > phase_us(Phase::Heal)
-            }
-            Timing::Watches => outage.to_us > phase_us(Phase::Heal),
-            _ => is_explained && outage.from_us < phase_us(Phase::FinalReads),
-        });
-        if let Some(outage) = cause {
-            let text = format!(
-                "possibly because the sidecar {} exited at {}",
-                sanitize(outage.sidecar),
-                timestamp(outage.from_us)
-            );
-            doubts.push(Doubt::withdrawing(SidecarExited, &check.property, text));
+    let (from_us, to_us) = match check.spec().timing {
+        Timing::Readiness => {
+            let roll_call_us = history.circumstances.roll_call.as_ref().map(|it| it.to_us);
+            (
+                phase_us(Phase::Heal),
+                roll_call_us.unwrap_or(phase_us(Phase::Converged)),
+            )
         }
-    }
-    doubts
+        Timing::Watches => (phase_us(Phase::Heal), u64::MAX),
+        Timing::Outage | Timing::Recovery if is_violated_regardless(context, outages, check) => {
+            return None;
+        }
+        Timing::Outage | Timing::Recovery | Timing::Service | Timing::AckLatency => {
+            (0, phase_us(Phase::FinalReads))
+        }
+        _ => return None,
+    };
+    (outages.iter()).find(|outage| outage.from_us < to_us && outage.to_us > from_us)
+}
+
+/// Whether a limit on the system's outages is also exceeded outside those of the sidecars.
+fn is_violated_regardless(context: &Context, outages: &[Outage], check: &CheckResult) -> bool {
+    let spans = Vec::from_iter(outages.iter().map(|it| (it.from_us, it.to_us)));
+    let mut limits = Limit::all(context.plan).filter(|limit| limit.check() == check.id());
+    limits.any(|limit| {
+        let report = outages::check(context, limit, &evidence(context, limit, &spans));
+        context.weigh(&report).is_violated()
+    })
 }

@@ -8,13 +8,18 @@ use std::collections::BTreeMap;
 
 use paxosctl_text::sanitize;
 
+use super::Condition;
 use super::context::Context;
-use crate::check::STORAGE;
+use crate::check::{CheckReport, Disturbance, EvidenceGap, Relevance};
 use crate::name::server_of;
 use crate::saved::history::Injection;
 use crate::saved::record::{Fact, Fate, OutsideData};
 use crate::saved::result::{CheckId, CheckResult, Conclusion, FaultRow, Outcome, ReasonCode};
 use crate::under_test::{Action, format_file_list};
+
+const ADVICE: &str = "store the data in {dir} or, for an image, in an unshared directory of `volumes`; do the same with a diagnostic \
+                      log that is read back";
+const UNREAL_CRASH_STATES: &str = "the crash states lack the data outside the breakable disk";
 
 /// Directories named in one sentence.
 const MAX_DIRECTORIES: usize = 3;
@@ -27,10 +32,9 @@ fn records(context: &Context) -> Vec<OutsideData> {
     records.collect()
 }
 
-/// `others` are all other checks of the run, after their doubts.
-pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckResult> {
-    let is_violated = |check: &CheckResult| check.outcome == Outcome::Violated;
-    let is_ineffective = |check: &CheckResult| {
+/// `others` are the other checks of the run.
+pub(super) fn check(context: &Context, others: &[CheckReport]) -> Option<Condition> {
+    let is_ineffective = |check: &CheckReport| {
         check.id() == CheckId::FaultsBit && check.outcome == Outcome::Inconclusive
     };
     let mut records = records(context);
@@ -51,17 +55,30 @@ pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckRe
         let servers = format_file_list(&servers, usize::MAX);
         sentences.push(format!("{servers} {}", predicate(fate, &of_fate)));
     }
-    let was_missed = records.iter().any(|record| record.fate != Fate::Emptied);
-    let conclusion = match was_missed && !others.iter().any(is_violated) {
-        true => Conclusion::Inconclusive(ReasonCode::DataOutsideDisk),
-        false => Conclusion::Skipped,
+    let evidence = sentences.join("; ");
+    let gap = |check, text| EvidenceGap {
+        check,
+        reason: ReasonCode::DataOutsideDisk,
+        text,
+        relevance: Relevance::Always,
     };
-    if conclusion != Conclusion::Skipped {
-        let advice = "store the data in {dir} or, for an image, in an unshared directory of `volumes`; do the same with a diagnostic log that is read back";
-        sentences.push(advice.to_owned());
+    let mut gaps = Vec::new();
+    if records.iter().any(|record| record.fate != Fate::Emptied) {
+        gaps.push(gap(CheckId::Storage, format!("{evidence}; {ADVICE}")));
+        gaps.push(gap(CheckId::PowerCuts, UNREAL_CRASH_STATES.to_owned()));
     }
-    let check = CheckResult::new(STORAGE, conclusion, sentences.join("; "));
-    Some(check.with_comparisons(records.len() as u64))
+    let check =
+        CheckResult::new(CheckId::Storage, Conclusion::Skipped, evidence).with_comparisons(0);
+    Some(Condition { check, gaps })
+}
+
+/// Crash states hold only the disks. If data survives elsewhere, no power loss leaves such a state, and a server that
+/// fails on it is not at fault.
+pub(super) fn disturbance(storage: &Condition) -> Option<Disturbance<'static>> {
+    let explain = |check: &CheckResult| {
+        (check.id() == CheckId::PowerCuts).then(|| UNREAL_CRASH_STATES.to_owned())
+    };
+    (!storage.gaps.is_empty()).then(|| Disturbance::new(ReasonCode::DataOutsideDisk, explain))
 }
 
 /// Adds to the rows of the faults, one for each firing, what happened outside the disks.

@@ -4,36 +4,36 @@
 //! history, so the rule also covers a violation that the plan expects. One match in the run shows that the pointer is right.
 
 use super::context::Context;
-use crate::check::Doubt;
 use crate::check::spec::{Subject, Timing};
+use crate::check::{CheckReport, Disturbance, EvidenceGap, Relevance};
 use crate::saved::result::ReasonCode::AnswerUnmatched;
-use crate::saved::result::{CheckResult, Outcome};
+use crate::saved::result::{CheckId, CheckResult};
 
-/// Withdraws the violations that rest on the values of reads. Without any, blocks the pass of one check.
-pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
-    let Some(unmatched) = &context.circumstances.unmatched_answer else {
-        return Vec::new();
-    };
-    let mut doubts: Vec<Doubt> = checks
-        .iter()
-        .filter(|check| uses_read_values(check) && check.outcome == Outcome::Violated)
-        .map(|check| Doubt::withdrawing(AnswerUnmatched, &check.property, unmatched.to_string()))
-        .collect();
-    if doubts.is_empty() {
-        let passing = checks
-            .iter()
-            .find(|check| uses_read_values(check) && check.passes());
-        let name = passing.map_or("traffic", |check| &check.property);
-        doubts.push(Doubt::blocking(
-            AnswerUnmatched,
-            name,
-            unmatched.to_string(),
-        ));
+/// Explains the violations that rest on the values of reads.
+pub(super) fn disturbance<'a>(context: &'a Context) -> Option<Disturbance<'a>> {
+    let unmatched = context.circumstances.unmatched_answer.as_ref()?;
+    let explain = |check: &CheckResult| uses_read_values(check).then(|| unmatched.to_string());
+    Some(Disturbance::new(AnswerUnmatched, explain))
+}
+
+/// The gap in one check, if no violation rests on the values of reads.
+pub(super) fn gap(context: &Context, reports: &[CheckReport]) -> Option<EvidenceGap> {
+    let unmatched = context.circumstances.unmatched_answer.as_ref()?;
+    let mut readers = reports.iter().filter(|report| uses_read_values(report));
+    if readers.clone().any(|report| report.is_violated()) {
+        return None;
     }
-    doubts
+    let passing = readers.find(|report| report.passes());
+    Some(EvidenceGap {
+        check: passing.map_or(CheckId::Traffic, |report| report.id()),
+        reason: AnswerUnmatched,
+        text: unmatched.to_string(),
+        relevance: Relevance::Always,
+    })
 }
 
 fn uses_read_values(check: &CheckResult) -> bool {
     let spec = check.spec();
-    matches!(spec.subject, Subject::Data | Subject::Sessions) || spec.timing == Timing::ScriptedRead
+    let is_of_data = matches!(spec.subject, Subject::Data | Subject::Sessions);
+    check.is_of_history() && (is_of_data || spec.timing == Timing::ScriptedRead)
 }

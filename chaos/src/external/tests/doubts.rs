@@ -1,4 +1,4 @@
-//! Tests of doubts: their combination, the time of a violation, and the reports of withdrawn violations.
+//! Tests of the reasons of undecided checks, the time of a violation, and the reports of withdrawn violations.
 
 use std::time::Duration;
 
@@ -6,64 +6,11 @@ use serde_json::{Value, json};
 
 use super::recoveries::adds;
 use super::{SyntheticRun, check_script, synthetic_run};
-use crate::check::doubt::{self, Doubt};
 use crate::report::TerminalStyle;
 use crate::saved::record::CpuWait;
-use crate::saved::result::{CheckResult, Conclusion, Outcome, ReasonCode, RunResult, Verdict};
+use crate::saved::result::{Outcome, ReasonCode, RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::Model;
-
-fn permutations(doubts: &[Doubt]) -> Vec<Vec<Doubt>> {
-    if doubts.is_empty() {
-        return vec![Vec::new()];
-    }
-    let mut all = Vec::new();
-    for index in 0..doubts.len() {
-        let mut others = doubts.to_vec();
-        let last = others.remove(index);
-        for mut order in permutations(&others) {
-            order.push(last.clone());
-            all.push(order);
-        }
-    }
-    all
-}
-
-#[test]
-fn the_order_of_doubts_does_not_matter() {
-    use ReasonCode::{Deviation, NothingCompared, OutageUnclear, Starved};
-    let doubts = [
-        Doubt::withdrawing(Starved, "acked", "busy".to_owned()),
-        Doubt::withdrawing(Deviation, "acked", "f2 was late".to_owned()),
-        Doubt::withdrawing(Deviation, "acked", "f1 was late".to_owned()),
-        Doubt::blocking(OutageUnclear, "acked", "idle".to_owned()),
-        Doubt::withdrawing(Starved, "stale", "busy".to_owned()),
-        Doubt::blocking(NothingCompared, "stale", "no read".to_owned()),
-    ];
-    // A violation that stands lifts the doubts about a pass.
-    for (lost, stale) in [
-        (Conclusion::Holds, Some(NothingCompared)),
-        (Conclusion::Violated, None),
-    ] {
-        let checks = [
-            ("acked", Conclusion::Violated),
-            ("stale", Conclusion::Holds),
-            ("lost", lost),
-        ];
-        let checks =
-            checks.map(|(name, conclusion)| CheckResult::new(name, conclusion, String::new()));
-        let mut expected = checks.clone();
-        doubt::apply(&mut expected, &doubts);
-        let reasons = expected.each_ref().map(CheckResult::reason);
-        assert_eq!(reasons, [Some(Deviation), stale, None]);
-        assert_eq!(expected[0].evidence, "1 violation, but f1 was late");
-        for order in permutations(&doubts) {
-            let mut actual = checks.clone();
-            doubt::apply(&mut actual, &order);
-            assert_eq!(actual, expected, "{order:?}");
-        }
-    }
-}
 
 #[test]
 fn undecided_workload_checks_have_a_reason() {

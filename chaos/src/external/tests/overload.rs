@@ -3,6 +3,7 @@
 use super::faults::{add_action, append_run, fault, kill};
 use super::link_faults::cut;
 use super::{SyntheticRun, synthetic_run};
+use crate::external::check::{Context, examine};
 use crate::fault::tests::parse_spec;
 use crate::plan::{Trigger, TriggerEvent, WatchedServer};
 use crate::report::{FailedRun, FailureGroups, Series, TerminalStyle, html_index};
@@ -17,19 +18,23 @@ const CAUSE: &str = "the machine was overloaded, which is the likely cause";
 
 /// Checks a run that lost this percentage of its time, and asserts that the loss changes none of its checks.
 fn overloaded(run: &SyntheticRun, percent: u64) -> RunResult {
-    let (idle, mut run) = (run.check(), run.clone());
-    run.circumstances.cpu_waits = vec![CpuWait {
-        from_us: 0,
-        to_us: idle.duration_us,
-        waited_us: idle.duration_us * percent / 100,
-        is_saturating: false,
-    }];
-    let result = run.check();
+    let (idle, result) = (run.check(), with_lost_time(run, percent).check());
     assert_eq!(
         (result.verdict, &result.checks),
         (idle.verdict, &idle.checks)
     );
     result
+}
+
+fn with_lost_time(run: &SyntheticRun, percent: u64) -> SyntheticRun {
+    let (duration_us, mut run) = (run.check().duration_us, run.clone());
+    run.circumstances.cpu_waits = vec![CpuWait {
+        from_us: 0,
+        to_us: duration_us,
+        waited_us: duration_us * percent / 100,
+        is_saturating: false,
+    }];
+    run
 }
 
 fn names_overload(result: &RunResult) -> bool {
@@ -126,9 +131,15 @@ fn a_reason_that_waiting_cannot_cause_rules_overload_out() {
         (append_run(0..0), NothingCompared, false),
         (late_traffic(), Deviation, true),
     ] {
-        let mut result = overloaded(&run, 90);
-        let check = CheckResult::new("events", Conclusion::Inconclusive(added), String::new());
-        result.add(check, &run.parsed_history().course, &run.plan);
+        let history = with_lost_time(&run, 90).parsed_history();
+        let context = Context::new(&history, &run.plan);
+        let mut examination = examine(&context);
+        examination.add(CheckResult::new(
+            "events",
+            Conclusion::Inconclusive(added),
+            String::new(),
+        ));
+        let result = examination.conclude();
         assert_eq!(result.verdict, Verdict::Inconclusive);
         assert_eq!(names_overload(&result), is_named, "{added:?}");
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{SyntheticRun, outcome, synthetic_run};
+use crate::external::check::{Context, examine};
 use crate::saved::result::{
     CheckResult, InconclusiveCause, Outcome, Replay, RunResult, Simulation, SimulationGap,
     Throttling, Verdict,
@@ -18,13 +19,15 @@ fn passing(claim: Claim) -> SyntheticRun {
 
 /// Checks the run, marks this check as violated, and adds the supervisor's findings.
 fn simulated(run: &SyntheticRun, violated: Option<&str>, simulation: Simulation) -> RunResult {
-    let mut result = run.check();
+    let history = run.parsed_history();
+    let context = Context::new(&history, &run.plan);
+    let mut examination = examine(&context);
     if let Some(name) = violated {
-        result.checks.retain(|check| check.property != name);
-        result.extend([CheckResult::stored(name, Outcome::Violated, String::new())]);
+        (examination.case.reports).retain(|report| report.property != name);
+        examination.add(CheckResult::stored(name, Outcome::Violated, String::new()));
     }
-    result.add_simulation(simulation, &run.parsed_history().course, &run.plan);
-    result
+    examination.add_simulation(simulation);
+    examination.conclude()
 }
 
 fn throttled(delay_us: u64) -> Simulation {

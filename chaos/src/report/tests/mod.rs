@@ -280,7 +280,7 @@ fn the_chat_counts_its_damage_in_slots_and_messages() {
     let story = failing();
     let history = crate::chat::history::read(&story.bytes()[..]).expect("a history");
     let context = crate::chat::check::ChatContext::new(&history, &story.plan);
-    let result = crate::chat::check::check_timed(&context, &mut |_, _| {});
+    let result = crate::chat::check::examine(&context, &mut |_, _| {}).conclude();
     let summary = |check| result.damage(check).map(|damage| damage.summary.as_str());
     assert_eq!(
         summary("agreement"),

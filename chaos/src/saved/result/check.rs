@@ -3,10 +3,12 @@
 //! A *comparison* is one test of an observation against what the property demands that could have failed. A check that
 //! made none says nothing about the system, so it is never reported as holding.
 
+use paxosctl_judge::OrderBy;
+
 use super::{
     CheckResult, Damage, InconclusiveCause, Outcome, ReasonCode, RunResult, Withdrawn, check_title,
 };
-use crate::check::spec::{CheckId, CheckSpec};
+use crate::check::spec::{CheckId, CheckSpec, Tag};
 
 /// The [`Outcome`] of a new check, which cannot be inconclusive without a reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +73,15 @@ impl CheckResult {
     /// Whether the check holds or was skipped.
     pub(crate) fn passes(&self) -> bool {
         matches!(self.outcome, Outcome::Holds | Outcome::NotJudged)
+    }
+
+    pub fn is_violated(&self) -> bool {
+        self.outcome == Outcome::Violated
+    }
+
+    /// Whether the check examines the history, and not the disks after the run.
+    pub(crate) fn is_of_history(&self) -> bool {
+        !self.spec().has(Tag::AfterRun)
     }
 
     pub fn id(&self) -> CheckId {
@@ -147,6 +158,18 @@ impl CheckResult {
         *self = CheckResult::new(&self.property, Conclusion::Skipped, reason).with_comparisons(0);
     }
 
+    /// The violated ones among `checks`, with their damage. Lost data comes first; otherwise the order is that of the checks, in
+    /// which safety precedes liveness.
+    pub(crate) fn damages(checks: &[CheckResult]) -> Vec<(&CheckResult, &Damage)> {
+        let violated = checks.iter().filter(|check| check.is_violated());
+        let mut damages =
+            Vec::from_iter(violated.filter_map(|check| Some((check, check.damage.as_ref()?))));
+        damages.order_by(|(check, damage)| {
+            !check.spec().has(Tag::Loss) && !damage.counts_lost_enqueues()
+        });
+        damages
+    }
+
     /// Gives a violated check that measured no damage the number of its violations as its damage.
     pub fn fill_damage(&mut self) {
         if self.outcome == Outcome::Violated && self.damage.is_none() {
@@ -195,18 +218,5 @@ impl RunResult {
 
     pub(crate) fn damages_mut(&mut self) -> impl Iterator<Item = &mut Damage> {
         (self.checks.iter_mut()).filter_map(|check| check.damage.as_mut())
-    }
-
-    /// Inserts a check at this index. The verdict stays as it is.
-    pub(crate) fn insert(&mut self, index: usize, mut check: CheckResult) {
-        check.fill_damage();
-        self.checks.insert(index, check);
-    }
-
-    /// Appends checks. The verdict stays as it is.
-    pub(crate) fn extend(&mut self, checks: impl IntoIterator<Item = CheckResult>) {
-        for check in checks {
-            self.insert(self.checks.len(), check);
-        }
     }
 }

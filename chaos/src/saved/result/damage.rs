@@ -1,13 +1,12 @@
 //! The damage that a violated check found: how much, when, on which servers, and under which faults.
 
-use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::Amount;
 use paxosctl_text::{grouped, lines, sanitize, timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::ViolationKind;
-use super::model::{CheckResult, FaultRow, OperationRow, Outcome, RunResult};
-use crate::check::spec::{CheckId, Tag, check_title};
+use super::model::{CheckResult, FaultRow, OperationRow, RunResult};
+use crate::check::spec::{CheckId, check_title};
 
 /// Number of faults or servers that a line names; the JSON has all.
 const MAX_NAMED: usize = 3;
@@ -255,19 +254,9 @@ impl RunResult {
             .fold(self.duration_us, u64::min)
     }
 
-    /// The violated checks with their damage. Lost data comes first; otherwise the order is that of the checks, in which
-    /// safety precedes liveness.
+    /// The violated checks with their damage, the gravest first.
     pub fn damages(&self) -> Vec<(&CheckResult, &Damage)> {
-        let violated = self.checks.iter();
-        let mut damages: Vec<(&CheckResult, &Damage)> = violated
-            .filter(|check| check.outcome == Outcome::Violated)
-            .filter_map(|check| Some((check, self.damage(&check.property)?)))
-            .collect();
-
-        damages.order_by(|(check, damage)| {
-            !check.spec().has(Tag::Loss) && !damage.counts_lost_enqueues()
-        });
-        damages
+        CheckResult::damages(&self.checks)
     }
 
     /// One line for each violated check, the gravest first: `lost: 40 of 79 acknowledged writes are missing from the

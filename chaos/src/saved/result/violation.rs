@@ -74,10 +74,8 @@ impl Violation {
 
     /// Appends the evidence of the `storage` check to the message, unless that has been done.
     pub(crate) fn add_storage_note(&mut self, note: &str) {
-        if self.storage_note.as_deref() != Some(note) {
-            self.message += &format!("\nnote: {note}");
-            self.storage_note = Some(note.to_owned());
-        }
+        self.message += &format!("\nnote: {note}");
+        self.storage_note = Some(note.to_owned());
     }
 
     pub fn check(&self) -> CheckId {

@@ -145,10 +145,10 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
     let duration = duration.map(|duration| format!(" --for {}s", duration.as_secs_f64()));
     let options =
         [servers, duration].map(Option::unwrap_or_default).concat() + &image_options(&plan);
-    let mut checked = check_run::saved_run(&dir, &plan)?;
+    let mut checked = check_run::while_running(&dir, &plan, run.truncated, |_| true)?;
     let system = shell_path(&args.system);
     checked.result.command = format!("paxosctl crash {system} --seed {seed}{options}");
-    save::save_result(&dir, &mut checked, run.truncated)?;
+    save::save_result(&dir, &mut checked)?;
     write_page(&dir, &checked, None)?;
     reports.report_to_ci(&checked.result, &plan);
     reports.collect(&checked)?;

@@ -141,7 +141,7 @@ impl Storage {
             prepare::save_portable_plan(&dir, project, plan)?;
         }
         // The result and its page name their directory.
-        save::save_result(&dir, &mut checked, None)?;
+        save::save_result(&dir, &mut checked)?;
         let mut title = format!("search of {}", plan.system.name());
         if let Some((check, _)) = checked.result.damages().first() {
             title += &format!(", finding `{}`", check.property);

@@ -5,9 +5,10 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use paxosctl_engine::check::{Ending, conclude_unchecked};
 use paxosctl_engine::plan::{Plan, shell_quote};
 use paxosctl_engine::saved::result::{
-    CheckId, CheckResult, Conclusion, Reason, ReasonCode, RunResult, Verdict,
+    CheckId, CheckResult, Conclusion, ReasonCode, RunResult, Verdict,
 };
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
@@ -105,20 +106,19 @@ impl RequiredEvents {
                 .skip(1)
                 .map(|argument| shell_quote(&argument.to_string_lossy())),
         );
-        let mut result = RunResult::could_not_run(
+        let rows = RunResult::could_not_run(
             "required-events",
             last.seed,
             &format!("paxosctl {}", arguments.join(" ")),
             String::new(),
         );
+        let mut result = conclude_unchecked(rows, Ending::CutShort, vec![reason.clone()]);
         (result.system, result.world) = (last.system.clone(), last.world);
         result.checks.extend([CheckResult::new(
             CheckId::Events,
             Conclusion::Inconclusive(ReasonCode::EventMissing),
-            reason.clone(),
+            reason,
         )]);
-        result.reasons = vec![Reason::Aborted(reason)];
-        result.set_verdict(Verdict::Inconclusive);
         Some(result)
     }
 }

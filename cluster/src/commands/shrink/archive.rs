@@ -107,7 +107,7 @@ impl FinishedRun {
         self.result
             .set_command(format!("paxosctl run{flags} {}", shell_path(dir.plan())));
         let mut checked = check_run::with_history(&dir, self.result)?;
-        save::save_result(&dir, &mut checked, None)?;
+        save::save_result(&dir, &mut checked)?;
         let parent = ParentPage {
             title: "the run that this one minimizes".into(),
             path: original.page(),

@@ -285,9 +285,11 @@ fn disks_are_compared_with_the_history() {
         check.violations[0].message,
         "the log on the disk of s1 cannot be read: checksum mismatch at 4711"
     );
-    let mut result = story.check();
-    assert_eq!(result.verdict, Verdict::Pass);
-    result.add(check, &history.course, &story.plan);
+    let context = crate::chat::check::ChatContext::new(&history, &story.plan);
+    let mut examination = crate::chat::check::examine(&context, &mut |_, _| {});
+    assert_eq!(examination.verdict(), Verdict::Pass);
+    examination.add(check);
+    let result = examination.conclude();
     assert_eq!(result.verdict, Verdict::Violated);
     assert_eq!(result.exit_code, 1);
 }

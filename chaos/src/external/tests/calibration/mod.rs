@@ -26,7 +26,7 @@ use std::ops::Range;
 use paxosctl_judge::workloads::{Guarantee, SessionOrder};
 
 use super::SyntheticRun;
-use crate::external::check::claimed::deciding_checks;
+use crate::check::spec::CheckId;
 use crate::external::check::{Context, judge_context};
 use crate::saved::result::{Outcome, RunResult, Verdict};
 use crate::system::Claim;
@@ -78,7 +78,12 @@ impl MatrixErrors {
             if result.verdict != Verdict::Pass {
                 continue;
             }
-            if !deciding_checks(model, *claim).into_iter().any(has_compared) {
+            if !claim
+                .deciding_checks(model)
+                .into_iter()
+                .map(CheckId::name)
+                .any(has_compared)
+            {
                 self.add(case, *claim, "passes without testing the claim", result);
             }
             for (weaker, other) in &results {

@@ -3,8 +3,9 @@
 use std::mem::take;
 
 use paxosctl_engine::chat::trace::sequence;
+use paxosctl_engine::check::{Ending, conclude_unchecked};
 use paxosctl_engine::run::could_not_run;
-use paxosctl_engine::saved::result::{Reason, RunResult, Verdict};
+use paxosctl_engine::saved::result::{RunResult, Verdict};
 use paxosctl_text::sanitize;
 
 use super::Run;
@@ -39,16 +40,17 @@ fn check_history(
     executed: &mut Executed,
     display: &mut RunProgress,
 ) -> Result<CheckedRun, Failure> {
+    let truncation = executed.truncated.take();
     let Some((keeper, cluster)) = run.keeper.zip(executed.cluster.take()) else {
-        return check_run::saved_run(dir, run.plan);
+        return check_run::while_running(dir, run.plan, truncation, |_| true);
     };
     let mut has_passed_before_disks = false;
-    let checked = check_run::while_running(dir, run.plan, |result| {
-        if keeper.claims(result.verdict) {
+    let checked = check_run::while_running(dir, run.plan, truncation, |verdict| {
+        if keeper.claims(verdict) {
             executed.has_disposable_data = false;
             return !keeper.keep(run, cluster, display);
         }
-        has_passed_before_disks = result.verdict == Verdict::Pass;
+        has_passed_before_disks = verdict == Verdict::Pass;
         cluster.tear_down(display);
         true
     })?;
@@ -62,28 +64,29 @@ fn check_history(
 
 /// The result of a run that left no history to check.
 fn without_history(run: &Run, failure: &Failure, executed: &mut Executed) -> RunResult {
-    let mut result = could_not_run(run.plan, run.seed, run.mode, failure.to_string());
+    let mut rows = could_not_run(run.plan, run.seed, run.mode, String::new());
+    let mut errors = Vec::from_iter(executed.truncated.take());
+    errors.push(failure.to_string());
     let mut is_interrupted = matches!(failure, Failure::Interrupted { .. });
+    let mut ending = Ending::NotRun;
     if let Some(execution) = executed.execution.take() {
         is_interrupted |= run.interrupt.is_set();
         if let Some(replay) = &execution.replay
             && replay.diverged_after_us.is_some()
         {
-            let divergence = sanitize(&replay.to_string());
-            result.reasons.push(Reason::Aborted(divergence));
+            errors.push(sanitize(&replay.to_string()));
         }
-        let simulation = result.simulation.insert(execution.into_result());
+        let simulation = rows.simulation.insert(execution.into_result());
         if let Some(calls) = simulation.unmodelled_calls() {
-            let advice = format!("{calls}; repeat the run without --sim");
-            result.reasons.insert(0, Reason::Aborted(advice));
-            result.set_verdict(Verdict::Inconclusive);
+            errors.insert(0, format!("{calls}; repeat the run without --sim"));
+            ending = Ending::CutShort;
         }
     }
     if let Some(command) = executed.replay_command.take() {
-        result.command = command;
+        rows.command = command;
     }
     if is_interrupted {
-        result.set_verdict(Verdict::Interrupted);
+        ending = Ending::Interrupted { progress: None };
     }
-    result
+    conclude_unchecked(rows, ending, errors)
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use paxosctl_engine::saved::result::{CodeCoverage, Reason, Verdict};
+use paxosctl_engine::saved::result::CodeCoverage;
 
 use super::Run;
 use super::execute::Executed;
@@ -40,7 +40,7 @@ pub(super) fn save(
             "warning: the servers' data was not removed: {error}"
         ));
     }
-    save_result(dir, checked, executed.truncated)
+    save_result(dir, checked)
 }
 
 fn save_coverage(checked: &mut CheckedRun, dir: &RunDir) -> Result<(), Failure> {
@@ -52,27 +52,16 @@ fn save_coverage(checked: &mut CheckedRun, dir: &RunDir) -> Result<(), Failure> 
     code::save(&coverage, dir.path())
 }
 
-/// Publishes the servers' files, records the run directory in the result, and saves the result. `truncated` is the
-/// reason that the history was truncated, if it was.
+/// Publishes the servers' files, records the run directory in the result, and saves the result.
 ///
 /// # Errors
 /// As [`write_unless_full`].
 pub(in crate::commands) fn save_result(
     dir: &RunDir,
     checked: &mut CheckedRun,
-    truncated: Option<String>,
 ) -> Result<(), Failure> {
     let _ = fs::remove_file(dir.path().join(RESERVE_FILE));
     checked.result.notes.extend(dir.publish());
-    if truncated.is_some() && checked.result.verdict == Verdict::Pass {
-        checked.result.set_verdict(Verdict::Inconclusive);
-    }
-    if let Some(truncated) = truncated {
-        let reasons = &mut checked.result.reasons;
-        // Replace the checker's guess, made from the file alone, with the actual reason.
-        reasons.retain(|reason| *reason != Reason::HistoryEndsEarly);
-        reasons.insert(0, Reason::Aborted(truncated));
-    }
     checked.result.run_dir = Some(dir.path().display().to_string());
     // The run may have been moved since it was checked.
     if checked.result.simulation.is_some() && checked.timeline.is_some() {
