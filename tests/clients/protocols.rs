@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use client::ClientProcess;
 use paxosctl::internal::jsonl::Outcome;
+use paxosctl_engine::workload::FailureClass;
 use serde_json::{Value, json};
 
 use crate::support::{Workdir, wait_until};
@@ -56,16 +57,10 @@ fn exercise_all_operations(workdir: &Workdir, system: &str, server: &Server) {
         assert_eq!(invoke("read", json!(null)), json!(3));
         invoke("cas", json!([3, "3"]));
         assert_eq!(invoke("read", json!(null)), json!("3"));
-        assert!(
-            register
-                .fails("cas", &key, &json!([3, 4]))
-                .contains("cas mismatch")
-        );
-        assert!(
-            register
-                .fails("cas", &key, &json!([null, 4]))
-                .contains("cas mismatch")
-        );
+        for values in [json!([3, 4]), json!([null, 4])] {
+            let (error, class) = register.failure("cas", &key, &values);
+            assert_eq!(class, Some(FailureClass::Refused), "{error}");
+        }
         let mut invoke = |f, value| register.ok(f, &key, &value);
         invoke("cas", json!(["3", null]));
         assert_eq!(invoke("read", json!(null)), json!(null));
@@ -76,7 +71,8 @@ fn exercise_all_operations(workdir: &Workdir, system: &str, server: &Server) {
         invoke("write", json!(null));
         assert_eq!(invoke("read", json!(null)), json!(null));
     }
-    let refused = register.fails("enqueue", NULL, &json!(1));
+    let (refused, class) = register.failure("enqueue", NULL, &json!(1));
+    assert_eq!(class, Some(FailureClass::Error));
     assert!(refused.contains("read, write, cas"), "{refused}");
 
     let mut set = with("set");
@@ -195,7 +191,7 @@ fn check_outcomes_across_kill(workdir: &Workdir, system: &str, server: &mut Serv
         let found = stored.iter().filter(|&stored| stored == id).count();
         match outcome {
             Outcome::Ok { .. } => assert_eq!(found, 1, "{id} was answered ok"),
-            Outcome::Fail { error } => assert_eq!(found, 0, "{id} failed: {error}"),
+            Outcome::Fail { error, .. } => assert_eq!(found, 0, "{id} failed: {error}"),
             Outcome::Info { .. } => {
                 unknown += 1;
                 assert!(found <= 1, "{id} was sent once");
@@ -395,7 +391,7 @@ fn next_operation_follows_a_redirect() {
     for server in [here, there.clone()] {
         let sent = client.call("write", NULL, &json!(there));
         assert_eq!(sent.server, Some(server));
-        assert!(matches!(sent.outcome, Outcome::Fail { error } if error.contains(&there)));
+        assert!(matches!(sent.outcome, Outcome::Fail { error, .. } if error.contains(&there)));
     }
 }
 
@@ -467,7 +463,7 @@ fn only_possibly_applied_operations_are_indeterminate() {
     unknown(write(), "invalid response from Redis");
     assert_eq!(write(), Outcome::Ok { value: None });
     // The previous connection has closed, so the client reconnects before sending anything.
-    assert!(matches!(write(), Outcome::Fail { error } if error.starts_with("READONLY")));
+    assert!(matches!(write(), Outcome::Fail { error, .. } if error.starts_with("READONLY")));
     unknown(write(), "longer than 128 MiB");
     assert_eq!(write(), Outcome::Ok { value: None });
 }

@@ -3,6 +3,7 @@
 
 mod clip;
 mod compact_sort;
+mod failure_class;
 mod format;
 mod int_map;
 pub mod interner;

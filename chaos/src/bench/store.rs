@@ -318,5 +318,6 @@ fn return_line(id: u64, at_us: u64, server: u64, (outcome, value): (Outcome, Jso
         error: None,
         server: Some(format!("s{}", server + 1)),
         session: None,
+        failure: None,
     })
 }

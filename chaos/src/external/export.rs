@@ -239,6 +239,9 @@ fn completion_line(history: &OpHistory, index: u32, process: u32) -> Line<'_> {
         value: value(history, operation),
         server: history.asked.server(operation).map(Into::into),
         error,
+        failure: operation
+            .failure
+            .filter(|_| operation.outcome == Outcome::Fail),
         ..line(history, operation, process)
     }
 }

@@ -8,6 +8,7 @@ use paxosctl_judge::linearizability::ImportError;
 use paxosctl_judge::workloads::{self, Imported, NEVER};
 
 use super::check::{Context, judge_operations};
+use super::failure::classify_history;
 use super::{OpHistory, timeline};
 use crate::plan::{Plan, parse};
 use crate::report::Timeline;
@@ -131,10 +132,11 @@ pub fn import(
 
 fn to_op_history(imported: Imported, (file, command): (&str, &str)) -> OpHistory {
     let Imported {
-        history,
+        mut history,
         last_reads_us,
         end_us,
     } = imported;
+    classify_history(&mut history);
     let mut record = RunRecord::new(RunHeader {
         version: VERSION,
         plan: file.to_owned(),

@@ -3,6 +3,7 @@
 pub mod check;
 pub mod crash;
 pub mod export;
+pub mod failure;
 mod history;
 pub mod import;
 mod parse;

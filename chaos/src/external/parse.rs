@@ -4,7 +4,7 @@ use serde_json::Value as Json;
 
 use crate::saved::history::{self, Cursor, Line, NameInterner};
 use crate::workload::interner::{ValueId, Values};
-use crate::workload::{Call, OpKind, Outcome, Return};
+use crate::workload::{Call, FailureClass, OpKind, Outcome, Return};
 
 /// List nesting limit of the fast path. Deeper lines fall back to the general parser, which has its own limit.
 const MAX_DEPTH: u32 = 16;
@@ -39,6 +39,7 @@ pub(super) enum Item {
         error: ValueId,
         server: ValueId,
         session: Option<u64>,
+        failure: Option<FailureClass>,
     },
     Other(Box<Line>),
     /// A malformed line. Parsing stops here.
@@ -153,7 +154,12 @@ impl ParsedChunk {
             true => Some(line.number()?),
             false => None,
         };
+        let failure = match line.try_skip(br#","failure":""#) {
+            true => Some(FailureClass::from_name(&line.text()?)?),
+            false => None,
+        };
         Some(Item::Return {
+            failure,
             session,
             at_us,
             id,
@@ -227,6 +233,7 @@ impl ParsedChunk {
         };
         let (error, server) = (text(&response.error), text(&response.server));
         Item::Return {
+            failure: response.failure,
             session: response.session,
             at_us: response.at_us,
             id: response.id,

@@ -5,6 +5,7 @@ use std::io::Read;
 
 use paxosctl_judge::workloads::{History, NEVER, NO_SERVER, Operation, Process};
 
+use super::failure::classify_history;
 use super::history::OpHistory;
 use super::parse::{Item, ParsedChunk};
 use crate::saved::history::{
@@ -67,6 +68,7 @@ impl HistorySink for HistoryBuilder {
     fn finish(self) -> Option<OpHistory> {
         let mut history = self.history?;
         split_by_session(&mut history.asked);
+        classify_history(&mut history.asked);
         Some(history)
     }
 }
@@ -131,6 +133,7 @@ impl HistoryBuilder {
                     server: NO_SERVER,
                     function: function.recorded_as(),
                     outcome: Outcome::Unknown,
+                    failure: None,
                 };
                 let index = history.asked.operations.len() as u32;
                 push(&mut history.asked.operations, operation);
@@ -153,6 +156,7 @@ impl HistoryBuilder {
                 error,
                 server,
                 session,
+                failure,
             } => {
                 let history = open(&mut self.history)?;
                 history.course.extend_to(at_us);
@@ -165,6 +169,7 @@ impl HistoryBuilder {
                 history
                     .asked
                     .complete(op_index, at_us, outcome, value, error);
+                history.asked.operations[op_index as usize].failure = failure;
                 if session.is_some() {
                     let asked = &mut history.asked;
                     asked.sessions.resize(asked.operations.len(), None);

@@ -133,6 +133,7 @@ impl Convergence {
             server: NO_SERVER,
             function: call.operation.function.recorded_as(),
             outcome: Outcome::Unknown,
+            failure: None,
         });
         self.open.insert(call.id, index);
         self.round.extend(in_round.then_some(index));

@@ -32,7 +32,9 @@ pub(crate) use generator::{ELEMENTS_READ_PER_OPERATION, THIN_READS_ABOVE};
 pub use generator::{OpGenerator, SharedKeys};
 pub use kafka::{KafkaGenerator, KafkaOptions};
 pub use paxosctl_judge::interner;
-pub use paxosctl_judge::workloads::{ACCOUNTS, JepsenWorkload, Model, OpKind, Outcome, Workload};
+pub use paxosctl_judge::workloads::{
+    ACCOUNTS, FailureClass, JepsenWorkload, Model, OpKind, Outcome, Workload,
+};
 pub use smoke::{ExpectedResponse, SmokeOp, SmokeTest};
 use spec::{Argument, CheckProfile, SearchProfile};
 pub(crate) use spec::{DEFAULT_KEYS, DecidingChecks, ProbeWrite};
@@ -179,6 +181,9 @@ pub struct Return {
     /// operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<u64>,
+    /// The class of a definite failure, if it is known. Older histories have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<FailureClass>,
 }
 
 impl Operation {

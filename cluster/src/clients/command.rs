@@ -129,10 +129,7 @@ impl CommandClient {
         };
         let exit = format!("exit {code}");
         if let Some(Ok(())) = check(&self.args.failed) {
-            return Err(match action {
-                Action::Cas { .. } => OpError::Rejected(describe(exit)),
-                _ => OpError::Failed(describe(exit)),
-            });
+            return Err(OpError::matched_failure(action, describe(exit)));
         }
         let reason = match (check(&self.args.ok), code) {
             (Some(Ok(())), _) | (None, 0) => return Ok(()),
@@ -307,7 +304,7 @@ mod tests {
         for (template, matchers, outcome) in [
             ("true", ["", ""], "null"),
             (refused, ["", ""], "Indeterminate(\"exit 3: refused"),
-            (refused, ["", "{exit: 3, contains: refused}"], "Failed"),
+            (refused, ["", "{exit: 3, contains: refused}"], "Relayed"),
             (refused, ["", "{exit: 4}"], "Indeterminate"),
             (refused, ["", "{read: {exit: 3}}"], "Indeterminate"),
             (refused, ["{exit: [0, 3]}", ""], "null"),

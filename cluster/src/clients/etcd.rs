@@ -187,7 +187,7 @@ impl Etcd {
             // Revoke the unused lease: otherwise leases pile up and those of held locks expire late. If revoking fails,
             // the lease expires.
             return Err(match revoke(client, &lease).await {
-                Ok(()) | Err(OpError::Rejected(_)) => OpError::lock_taken(),
+                Ok(()) | Err(OpError::Refused(_) | OpError::Rejected(_)) => OpError::lock_taken(),
                 Err(error) => error.into_definite(),
             });
         }
@@ -258,9 +258,7 @@ impl Protocol for Etcd {
                 let txn = cas(&base64(&key), from.as_ref(), to.as_ref());
                 match call(client, "kv/txn", &txn).await?.succeeded {
                     true => Ok(None),
-                    false => Err(OpError::Rejected(
-                        "cas mismatch: the current value differs".into(),
-                    )),
+                    false => Err(OpError::cas_mismatch()),
                 }
             }
             Action::Add(element) => {
@@ -359,7 +357,7 @@ impl Protocol for Etcd {
         )
         .await?;
         if !response.succeeded {
-            return Err(OpError::Rejected(
+            return Err(OpError::Aborted(
                 "conflict with a concurrent transaction".into(),
             ));
         }

@@ -163,6 +163,8 @@ pub fn classify_error(response: &HttpResponse) -> OpError {
         (_, "etcdserver: too many requests" | "raft proposal dropped") => OpError::Failed(message),
         (PERMISSION_DENIED, _) => refused(message),
         (_, text) if text.contains(": authentication failed") => refused(message),
+        // The lease of a lock has expired.
+        (5, "etcdserver: requested lease not found") => OpError::Refused(message),
         // Invalid argument, not found, unimplemented or unauthenticated.
         (3 | 5 | 12 | 16, _) => OpError::Rejected(message),
         (0, "") if response.body.starts_with(b"CommonName of client") => refused(

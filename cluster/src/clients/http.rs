@@ -141,10 +141,7 @@ impl HttpApi {
         };
         let reads = returns_value(action);
         if let Some(Ok(())) = check_match(failed) {
-            return Err(match action {
-                Action::Cas { .. } => OpError::Rejected(describe("")),
-                _ => OpError::Failed(describe("")),
-            });
+            return Err(OpError::matched_failure(action, describe("")));
         }
         let done = || self.value(body).filter(|_| reads);
         let location = response.location.as_deref().unwrap_or_default();
@@ -170,7 +167,7 @@ impl HttpApi {
             404 | 410 if reads => return Ok(None),
             // This is no acknowledgement: a replica that lags has nothing to delete, and replicates nothing.
             404 | 410 if matches!(operation, "delete" | "remove") => {
-                OpError::Rejected(describe(" (already absent)"))
+                OpError::Refused(describe(" (already absent)"))
             }
             // The request must be repeated elsewhere, so this server did not execute it.
             307 | 308 => OpError::Failed(describe(&format!(" redirects to {location}"))),
@@ -182,9 +179,15 @@ impl HttpApi {
             // The server or a proxy timed out.
             408 | 499 => OpError::Indeterminate(describe("")),
             404 | 409 | 412 if matches!(action, Action::Cas { .. }) => {
-                OpError::Rejected(describe(" (cas mismatch)"))
+                OpError::Refused(describe(" (cas mismatch)"))
             }
-            400..=499 | 501 | 505 => OpError::Rejected(describe("")),
+            405 | 429 | 501 | 505 => OpError::Rejected(describe("")),
+            // An API may report a refusal or a conflict with any other status of this class.
+            400..=499 => OpError::Relayed {
+                reason: describe(""),
+                class: None,
+                keeps_connection: true,
+            },
             _ if self.args.fails.contains(status) => OpError::Failed(describe("")),
             _ => OpError::Indeterminate(describe("")),
         })

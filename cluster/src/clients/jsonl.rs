@@ -14,6 +14,7 @@ mod tests;
 
 use std::io::Write;
 
+use paxosctl_engine::workload::FailureClass;
 use paxosctl_judge::interner;
 use paxosctl_text::{message, truncate};
 use serde::{Deserialize, Serialize};
@@ -92,6 +93,8 @@ pub enum Outcome {
     /// The operation did not take effect and never will.
     Fail {
         error: String,
+        /// The field `failure`, if the client knows the class.
+        class: Option<FailureClass>,
     },
     /// Indeterminate: the operation may have taken effect, or may do so later.
     Info {
@@ -148,10 +151,10 @@ impl ClientResponse {
 
     /// Like [`ClientResponse::write`], with the result of the client's JSON pointer, if it has one.
     pub(crate) fn write_with(&self, answer_pointer: Option<PointerResult>, out: &mut Vec<u8>) {
-        let (kind, value, error) = match &self.outcome {
-            Outcome::Ok { value } => (Kind::Ok, value.as_ref(), None),
-            Outcome::Fail { error } => (Kind::Fail, None, Some(error.as_str())),
-            Outcome::Info { error } => (Kind::Info, None, Some(error.as_str())),
+        let (kind, value, error, failure) = match &self.outcome {
+            Outcome::Ok { value } => (Kind::Ok, value.as_ref(), None, None),
+            Outcome::Fail { error, class } => (Kind::Fail, None, Some(error.as_str()), *class),
+            Outcome::Info { error } => (Kind::Info, None, Some(error.as_str()), None),
         };
         #[derive(Serialize)]
         struct Line<'a> {
@@ -162,6 +165,8 @@ impl ClientResponse {
             value: Option<&'a Value>,
             #[serde(skip_serializing_if = "Option::is_none")]
             error: Option<&'a str>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            failure: Option<FailureClass>,
             #[serde(skip_serializing_if = "Option::is_none")]
             server: Option<&'a str>,
             #[serde(skip_serializing_if = "Option::is_none")]
@@ -174,6 +179,7 @@ impl ClientResponse {
             kind,
             value,
             error,
+            failure,
             server: self.server.as_deref(),
             session: self.session.as_ref(),
             answer_pointer,
@@ -250,6 +256,8 @@ struct Line {
     #[serde(default)]
     error: Option<Value>,
     #[serde(default)]
+    failure: Option<Value>,
+    #[serde(default)]
     server: Option<String>,
     #[serde(default)]
     concurrency: Option<u32>,
@@ -300,6 +308,7 @@ fn validate_line(line: Line) -> Result<ClientLine, &'static str> {
         Kind::Ok => Outcome::Ok { value: line.value },
         Kind::Fail => Outcome::Fail {
             error: error_text(line.error),
+            class: line.failure.as_ref().map(failure_class).transpose()?,
         },
         Kind::Info => Outcome::Info {
             error: error_text(line.error),
@@ -313,6 +322,12 @@ fn validate_line(line: Line) -> Result<ClientLine, &'static str> {
             .map(|server| truncate(&server, MAX_EXCERPT_CHARS)),
         session: line.session,
     }))
+}
+
+/// Parses the field `failure`.
+fn failure_class(field: &Value) -> Result<FailureClass, &'static str> {
+    let class = field.as_str().and_then(FailureClass::from_name);
+    class.ok_or(r#"`failure` must be "refused", "aborted", "unreached" or "error", or be omitted"#)
 }
 
 /// Parses the field `answer_pointer`, and masks its texts. Any other JSON is ignored, like an unknown field.

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
+use paxosctl_engine::workload::FailureClass;
 use serde::Deserialize;
 use tokio::task::JoinSet;
 
@@ -94,7 +95,10 @@ fn reject(line: &[u8], reason: &str, out: &mut Vec<u8>) {
     match serde_json::from_slice(line) {
         Ok(RequestId { id }) => ClientResponse {
             id,
-            outcome: Outcome::Fail { error },
+            outcome: Outcome::Fail {
+                error,
+                class: Some(FailureClass::Error),
+            },
             server: None,
             session: None,
         }

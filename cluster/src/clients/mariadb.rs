@@ -176,9 +176,7 @@ impl Protocol for MariaDb {
         let rows = client.query(&statement).await?;
         match &operation.action {
             Action::Read => Ok(self.parse_value(&rows)),
-            Action::Cas { .. } if rows.count == 0 => Err(OpError::Rejected(
-                "cas mismatch: the current value differs".into(),
-            )),
+            Action::Cas { .. } if rows.count == 0 => Err(OpError::cas_mismatch()),
             _ => Ok(None),
         }
     }

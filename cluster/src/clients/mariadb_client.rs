@@ -243,8 +243,10 @@ type ErrorClassifier = fn(u16) -> fn(String) -> OpError;
 /// whole transaction.
 fn classify_statement_error(code: u16) -> fn(String) -> OpError {
     match code {
-        // Lock wait timeout, row changed since it was read, duplicate key, syntax error.
-        1205 | 1020 | 1062 | 1064 => OpError::Rejected,
+        // Lock wait timeout, row changed since it was read.
+        1205 | 1020 => OpError::Aborted,
+        // Duplicate key, syntax error.
+        1062 | 1064 => OpError::Rejected,
         // Access denied to a database, user, host or table; TLS required.
         1044 | 1045 | 1698 | 1130 | 1142 | 3159 => refused,
         // Too many connections, node not part of the cluster, read-only server, missing database or table.
@@ -257,7 +259,7 @@ fn classify_statement_error(code: u16) -> fn(String) -> OpError {
 fn classify_commit_error(code: u16) -> fn(String) -> OpError {
     match code {
         // Deadlock. Galera also uses this code for a conflict with another node's transaction.
-        1213 => OpError::Rejected,
+        1213 => OpError::Aborted,
         // The commit may have succeeded. Includes 1180 (error during commit) and 2013, which proxies send.
         _ => OpError::Indeterminate,
     }
@@ -315,14 +317,16 @@ mod tests {
     #[test]
     fn only_known_rollbacks_are_definite_failures() {
         let kind = |error| match error {
-            OpError::Rejected(reason) if reason == "no" => "unmet",
+            OpError::Aborted(reason) if reason == "no" => "aborted",
+            OpError::Rejected(reason) if reason == "no" => "rejected",
             OpError::Failed(reason) if reason == "no" => "failed",
             OpError::Indeterminate(reason) if reason == "no" => "unknown",
             other => panic!("{other:?}"),
         };
         for (code, statement, commit) in [
-            (1213, "unmet", "unmet"),
-            (1205, "unmet", "unknown"),
+            (1213, "aborted", "aborted"),
+            (1205, "aborted", "unknown"),
+            (1064, "rejected", "unknown"),
             (1047, "failed", "unknown"),
             (1053, "unknown", "unknown"),
             (1180, "unknown", "unknown"),

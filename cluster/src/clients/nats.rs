@@ -243,7 +243,9 @@ impl Nats {
             Ok(response) if response.seq == 0 => Err(OpError::Indeterminate(
                 "a copy of the message is not committed yet".into(),
             )),
-            Err(OpError::Rejected(reason)) if may_succeed_elsewhere(&payload, after) => {
+            Err(OpError::Aborted(reason) | OpError::Rejected(reason))
+                if may_succeed_elsewhere(&payload, after) =>
+            {
                 Err(OpError::Indeterminate(reason))
             }
             response => Ok(response?.seq),
@@ -348,7 +350,7 @@ impl Nats {
             .get(&subject)
         {
             None => Ok(None),
-            Some(count) => Err(OpError::Rejected(format!(
+            Some(count) => Err(OpError::Refused(format!(
                 "no message is available, but {count} are delivered and unacknowledged"
             ))),
         }
@@ -418,9 +420,7 @@ impl Protocol for Nats {
                         .publish(client, &subject, Some(now.seq), to.as_ref())
                         .await
                         .map(|_| None),
-                    false => Err(OpError::Rejected(
-                        "cas mismatch: the current value differs".into(),
-                    )),
+                    false => Err(OpError::cas_mismatch()),
                 }
             }
             Action::Add(value) | Action::Append(value) | Action::Enqueue(value) => self
@@ -532,6 +532,7 @@ fn parse_response(payload: &Bytes) -> Result<JetStreamResponse, OpError> {
             Err(match code {
                 // Timeout.
                 408 => OpError::Indeterminate(reason),
+                400..=499 if err_code == WRONG_LAST_SEQUENCE => OpError::Aborted(reason),
                 400..=499 => OpError::Rejected(reason),
                 // The leader could not store the message, but other replicas may have.
                 _ => OpError::Indeterminate(reason),

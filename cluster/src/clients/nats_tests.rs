@@ -204,7 +204,7 @@ fn a_conflict_is_definite_only_if_the_key_has_a_later_write() {
         assert!(
             matches!(
                 (&outcome, is_definite),
-                (Err(OpError::Rejected(_)), true) | (Err(OpError::Indeterminate(_)), false)
+                (Err(OpError::Aborted(_)), true) | (Err(OpError::Indeterminate(_)), false)
             ),
             "{outcome:?}"
         );

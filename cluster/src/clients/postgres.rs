@@ -167,9 +167,7 @@ impl Protocol for Postgres {
                 let values = rows.values.iter().flatten();
                 Ok(Some(values.map(|value| decode_value(value)).collect()))
             }
-            Action::Cas { .. } if rows.count == 0 => Err(OpError::Rejected(
-                "cas mismatch: the current value differs".into(),
-            )),
+            Action::Cas { .. } if rows.count == 0 => Err(OpError::cas_mismatch()),
             _ => Ok(None),
         }
     }

@@ -157,7 +157,7 @@ impl PostgresClient {
                         // The server responds with this tag to the commit of an aborted transaction.
                         ("commit", "ROLLBACK") => {
                             let reason = "the transaction was rolled back";
-                            failure = Some(OpError::Rejected(reason.into()));
+                            failure = Some(OpError::Aborted(reason.into()));
                         }
                         // The response belongs to another statement.
                         ("commit", tag) if tag != "COMMIT" => {
@@ -266,8 +266,12 @@ fn classify_commit_error(code: &str) -> fn(String) -> OpError {
     match (code.get(..2).unwrap_or_default(), code) {
         // "Statement completion unknown", although class 40 means rollback.
         (_, "40003") => OpError::Indeterminate,
-        // A conflict with another transaction, or a constraint violation, whose check may be deferred to the commit.
-        ("23" | "40", _) => OpError::Rejected,
+        // A serialization failure or a deadlock.
+        ("40", _) => OpError::Aborted,
+        // A check constraint, such as one that forbids overdrafts.
+        (_, "23514") => OpError::Refused,
+        // Another constraint, whose check may be deferred to the commit.
+        ("23", _) => OpError::Rejected,
         _ => OpError::Indeterminate,
     }
 }
@@ -280,15 +284,19 @@ mod tests {
     #[test]
     fn only_what_is_known_to_be_rolled_back_has_failed() {
         let kind = |error: fn(String) -> OpError| match error(String::new()) {
-            OpError::Rejected(_) => "unmet",
+            OpError::Refused(_) => "refused",
+            OpError::Aborted(_) => "aborted",
+            OpError::Rejected(_) => "rejected",
             OpError::Failed(_) => "failed",
             OpError::Indeterminate(_) => "unknown",
+            other => panic!("{other:?}"),
         };
         for (code, statement, commit) in [
-            ("40001", "unmet", "unmet"),
-            ("40P01", "unmet", "unmet"),
-            ("23505", "unmet", "unmet"),
-            ("22P05", "unmet", "unknown"),
+            ("40001", "aborted", "aborted"),
+            ("40P01", "aborted", "aborted"),
+            ("23514", "refused", "refused"),
+            ("23505", "rejected", "rejected"),
+            ("22P05", "rejected", "unknown"),
             ("25006", "failed", "unknown"),
             ("53100", "failed", "unknown"),
             ("40003", "unknown", "unknown"),
@@ -340,7 +348,7 @@ mod tests {
             );
         }
         let rolled_back = committed(&[(b'C', "ROLLBACK\0"), READY]);
-        assert!(matches!(rolled_back, Err(OpError::Rejected(_))));
+        assert!(matches!(rolled_back, Err(OpError::Aborted(_))));
         for lost in [
             &[][..],
             &[DONE],

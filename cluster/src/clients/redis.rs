@@ -255,9 +255,7 @@ impl Protocol for Redis {
                 let cas = ["EVAL", CAS_SCRIPT, "1", key, &text(from), &text(to)];
                 match number(&self.write(wire, &cas).await?)? {
                     1.. => Ok(None),
-                    _ => Err(OpError::Rejected(
-                        "cas mismatch: the current value differs".into(),
-                    )),
+                    _ => Err(OpError::cas_mismatch()),
                 }
             }
             Action::Add(element) => {

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use paxosctl_engine::workload::FailureClass;
 use serde_json::{Value, json};
 
 use super::address::Address;
@@ -35,8 +36,9 @@ fn outcomes(protocol: impl Protocol, actions: &[Action], responses: &[impl AsRef
             outcomes.push(match protocol.perform(&mut connection, &operation).await {
                 Ok(None) => "ok".to_owned(),
                 Ok(Some(value)) => format!("ok {value}"),
-                Err(OpError::Rejected(_) | OpError::Failed(_)) => "fail".to_owned(),
+
                 Err(OpError::Indeterminate(_)) => "info".to_owned(),
+                Err(_) => "fail".to_owned(),
             });
         }
         outcomes
@@ -166,23 +168,24 @@ fn zookeeper_takes_no_response_with_another_xid() {
 #[test]
 fn lines_leaves_a_server_that_refuses_only_if_it_follows_the_leader() {
     let address = Address::resolve("127.0.0.1", 1).expect("an address");
-    for (follows_leader, error, leaves) in [
-        (true, "not leader", true),
-        (true, "cas mismatch", false),
-        (false, "not leader", false),
+    for (follows_leader, error, class, leaves) in [
+        (true, "not leader", None, true),
+        (true, "cas mismatch", None, false),
+        (true, "it is 3", Some(FailureClass::Refused), false),
+        (true, "cas mismatch", Some(FailureClass::Error), true),
+        (false, "not leader", None, false),
     ] {
-        let response = format!("{}\n", json!({"id": 1, "type": "fail", "error": error}));
+        let response = json!({"id": 1, "type": "fail", "error": error, "failure": class});
+        let response = format!("{response}\n");
         let store = StdioStore::new(follows_leader);
         let (outcome, _) = with_responding_server(&[response], async |wire| {
             let mut wire = store.handshake(wire, &address).await.expect("a handshake");
             let (key, action) = ("x".into(), write());
             store.perform(&mut wire, &Operation { key, action }).await
         });
-        assert_eq!(
-            matches!(outcome, Err(OpError::Failed(_))),
-            leaves,
-            "{error}"
-        );
+        let failure = outcome.expect_err("a failure");
+        assert_eq!(!failure.keeps_connection(), leaves, "{error}");
+        assert_eq!(failure.class(), class);
     }
 }
 

@@ -104,12 +104,12 @@ pub async fn transact<S: SqlDialect>(
 
 /// Ends a transaction in which a statement failed, and returns the operation's error. The rollback keeps the connection usable.
 pub(super) async fn abort(client: &mut impl SqlConnection, error: OpError) -> OpError {
-    let OpError::Rejected(reason) = error else {
+    if !error.keeps_connection() {
         return error.into_definite();
-    };
+    }
     match client.query("rollback").await {
-        Ok(_) => OpError::Rejected(reason),
-        Err(_) => OpError::Failed(reason),
+        Ok(_) => error,
+        Err(_) => OpError::Failed(error.to_string()),
     }
 }
 
@@ -214,8 +214,8 @@ mod tests {
             );
         }
         assert!(matches!(
-            done("update", OpError::Rejected),
-            Err(OpError::Rejected(_))
+            done("update", OpError::Aborted),
+            Err(OpError::Aborted(_))
         ));
     }
 }

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use paxosctl_engine::workload::FailureClass;
 use serde_json::{Value, json};
 
 use super::address::Address;
@@ -51,16 +52,23 @@ impl StdioStore {
             if response.id == id {
                 return match response.outcome {
                     Outcome::Ok { value } => Ok(value),
-                    Outcome::Fail { error }
-                        if self.follows_leader && !error.contains("cas mismatch") =>
-                    {
-                        Err(OpError::Failed(error))
-                    }
-                    Outcome::Fail { error } => Err(OpError::Rejected(error)),
+                    Outcome::Fail { error, class } => Err(OpError::Relayed {
+                        keeps_connection: !self.follows_leader || is_from_leader(&error, class),
+                        reason: error,
+                        class,
+                    }),
                     Outcome::Info { error } => Err(OpError::Indeterminate(error)),
                 };
             }
         }
+    }
+}
+
+/// Whether a failure shows that the server has evaluated the operation, as only the leader does.
+fn is_from_leader(error: &str, class: Option<FailureClass>) -> bool {
+    match class {
+        Some(class) => matches!(class, FailureClass::Refused | FailureClass::Aborted),
+        None => error.contains("cas mismatch"),
     }
 }
 

@@ -4,11 +4,13 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 
 use bytes::{Bytes, BytesMut};
+use paxosctl_engine::workload::FailureClass;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::address::Address;
 use super::login::is_refusal;
+use super::operation::Action;
 use super::tls::{self, TlsConfig, TlsSession};
 
 /// Maximum response size, in bytes. A system under test may send anything.
@@ -18,29 +20,82 @@ const MAX_LINE_BYTES: usize = 16 << 20;
 /// Buffer capacity reserved for reads, in bytes.
 const READ_RESERVE_BYTES: usize = 8 << 10;
 
-/// Reason that an operation failed or is indeterminate.
+/// Reason that an operation failed or is indeterminate. Only an indeterminate operation may take effect.
 #[derive(Debug, thiserror::Error)]
 pub enum OpError {
-    /// The operation did not take effect, but the server is healthy: for example, a `cas` did not match.
+    /// The stored data does not allow the operation: for example, a `cas` did not match.
+    #[error("{0}")]
+    Refused(String),
+    /// The operation conflicted with another one, and was rolled back.
+    #[error("{0}")]
+    Aborted(String),
+    /// The request is invalid or unsupported, but the server is healthy.
     #[error("{0}")]
     Rejected(String),
-    /// The operation did not take effect and never will. The server or the connection is unusable.
+    /// The server or the connection is unusable.
     #[error("{0}")]
     Failed(String),
+    /// No connection could be opened.
+    #[error("{0}")]
+    Unreached(String),
+    /// A failure of a system whose error codes the client does not know. It has a class only if the system declares one.
+    #[error("{reason}")]
+    Relayed {
+        reason: String,
+        class: Option<FailureClass>,
+        keeps_connection: bool,
+    },
     /// The operation was sent and may have taken effect, or may do so later.
     #[error("{0}")]
     Indeterminate(String),
 }
 
 impl OpError {
+    /// The class of a definite failure, if it is known.
+    pub fn class(&self) -> Option<FailureClass> {
+        match self {
+            OpError::Refused(_) => Some(FailureClass::Refused),
+            OpError::Aborted(_) => Some(FailureClass::Aborted),
+            OpError::Rejected(_) | OpError::Failed(_) => Some(FailureClass::Error),
+            OpError::Unreached(_) => Some(FailureClass::Unreached),
+            OpError::Relayed { class, .. } => *class,
+            OpError::Indeterminate(_) => None,
+        }
+    }
+
+    /// Whether the connection may carry the next operation.
+    pub fn keeps_connection(&self) -> bool {
+        match self {
+            OpError::Refused(_) | OpError::Aborted(_) | OpError::Rejected(_) => true,
+            OpError::Failed(_) | OpError::Unreached(_) | OpError::Indeterminate(_) => false,
+            OpError::Relayed {
+                keeps_connection, ..
+            } => *keeps_connection,
+        }
+    }
+
+    /// Error for a response that the user's `failed` matcher accepts. The matcher does not tell why the operation failed.
+    pub fn matched_failure(action: &Action, reason: String) -> OpError {
+        OpError::Relayed {
+            reason,
+            class: None,
+            keeps_connection: matches!(action, Action::Cas { .. }),
+        }
+    }
+
+    /// Error for a `cas` that found another value.
+    pub fn cas_mismatch() -> OpError {
+        OpError::Refused("cas mismatch: the current value differs".into())
+    }
+
     /// Error for acquiring a lock that another client holds.
     pub fn lock_taken() -> OpError {
-        OpError::Rejected("another client holds the lock".into())
+        OpError::Refused("another client holds the lock".into())
     }
 
     /// Error for releasing a lock that has expired or was never held.
     pub fn lock_not_held() -> OpError {
-        OpError::Rejected("this client does not hold the lock".into())
+        OpError::Refused("this client does not hold the lock".into())
     }
 
     /// Error for an operation of a model that the protocol does not support.

@@ -109,7 +109,10 @@ impl<P: Protocol> Worker<P> {
         // Determine the server and session before a broken connection is dropped.
         let server = self.server_change(channel);
         let session = self.session_name(channel).map(Value::from);
-        if let Err(OpError::Failed(_) | OpError::Indeterminate(_)) = outcome {
+        if outcome
+            .as_ref()
+            .is_err_and(|error| !error.keeps_connection())
+        {
             self.disconnect(channel);
             if channel == Channel::Reads {
                 self.replica = (self.replica + 1) % self.shared.servers.len();
@@ -122,11 +125,12 @@ impl<P: Protocol> Worker<P> {
             session,
             outcome: match outcome {
                 Ok(value) => Outcome::Ok { value },
-                Err(OpError::Rejected(reason) | OpError::Failed(reason)) => Outcome::Fail {
-                    error: message(&reason),
-                },
                 Err(OpError::Indeterminate(reason)) => Outcome::Info {
                     error: message(&reason),
+                },
+                Err(failure) => Outcome::Fail {
+                    error: message(&failure.to_string()),
+                    class: failure.class(),
                 },
             },
         }
@@ -192,9 +196,8 @@ impl<P: Protocol> Worker<P> {
         if self.connections[channel as usize].is_none() {
             let timeout = self.shared.timeout;
             let connected = timeout_at(deadline, self.connect(channel)).await;
-            let timed_out = |_| format!("no connection within {timeout:?}");
-            let connected = connected.map_err(timed_out).and_then(|connected| connected);
-            self.connections[channel as usize] = Some(connected.map_err(OpError::Failed)?);
+            let timed_out = |_| OpError::Unreached(format!("no connection within {timeout:?}"));
+            self.connections[channel as usize] = Some(connected.map_err(timed_out)??);
         }
         let connection = self.connections[channel as usize].as_mut();
         Ok(&mut connection.expect("connected above").1)
@@ -250,14 +253,14 @@ impl<P: Protocol> Worker<P> {
         }
     }
 
-    async fn connect(&mut self, channel: Channel) -> Result<(usize, P::Connection), String> {
-        let server = self.choose_server(channel).await?;
+    async fn connect(&mut self, channel: Channel) -> Result<(usize, P::Connection), OpError> {
+        let server = self.choose_server(channel).await.map_err(OpError::Failed)?;
         let shared = &self.shared;
         match shared.protocol.connect(&shared.servers[server]).await {
             Ok(connection) => Ok((server, connection)),
             Err(reason) => {
                 self.invalidate_leader(server);
-                Err(reason)
+                Err(OpError::Unreached(reason))
             }
         }
     }

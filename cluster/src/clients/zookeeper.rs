@@ -122,9 +122,7 @@ impl Protocol for ZooKeeper {
                 if text(&value(&now)) != text(from)
                     || !compare_and_set(client, path, now, &text(to)).await?
                 {
-                    return Err(OpError::Rejected(
-                        "cas mismatch: the current value differs".into(),
-                    ));
+                    return Err(OpError::cas_mismatch());
                 }
             }
             Action::Increase(by) => loop {

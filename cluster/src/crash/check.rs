@@ -132,6 +132,7 @@ mod tests {
             error: None,
             server: None,
             session: None,
+            failure: None,
         }
     }
 

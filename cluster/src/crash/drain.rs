@@ -80,6 +80,7 @@ mod tests {
                 error: (outcome == Outcome::Fail).then(|| event.to_owned()),
                 server: None,
                 session: None,
+                failure: None,
             };
             [Line::Call(call), Line::Return(response)]
         });

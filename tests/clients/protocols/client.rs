@@ -5,6 +5,7 @@ use std::io::{Read, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use paxosctl::internal::jsonl::{ClientLine, ClientResponse, Outcome, Reader, write_request};
+use paxosctl_engine::workload::FailureClass;
 use serde_json::Value;
 
 pub struct ClientProcess {
@@ -74,9 +75,20 @@ impl ClientProcess {
     /// Executes an operation that must fail definitely, and returns the error.
     #[track_caller]
     pub fn fails(&mut self, f: &str, key: &Value, value: &Value) -> String {
+        self.failure(f, key, value).0
+    }
+
+    /// Like [`Self::fails`], with the class that the client declares.
+    #[track_caller]
+    pub fn failure(
+        &mut self,
+        f: &str,
+        key: &Value,
+        value: &Value,
+    ) -> (String, Option<FailureClass>) {
         let response = self.call(f, key, value);
         match response.outcome {
-            Outcome::Fail { error } => error,
+            Outcome::Fail { error, class } => (error, class),
             other => panic!("{f} {key} {value}: {other:?}"),
         }
     }

@@ -4,6 +4,7 @@
 
 use std::collections::HashMap;
 
+use crate::failure_class::FailureClass;
 use crate::format::value::Value;
 
 /// The export fields of one line.
@@ -11,16 +12,18 @@ use crate::format::value::Value;
 pub(crate) struct Fields {
     pub session: Option<Value>,
     pub server: Option<Value>,
+    pub failure: Option<Value>,
     /// The calling process, if `:process` is a spare number.
     pub for_process: Option<Value>,
 }
 
-/// The export fields of one operation: numbers assigned by [`Export`], and a process index.
+/// The export fields of one operation: numbers assigned by [`Export`], a process index, and the class of a failure.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Attribution {
     pub session: Option<u32>,
     pub server: Option<u32>,
     pub process: Option<u32>,
+    pub failure: Option<FailureClass>,
 }
 
 /// The export fields of a whole file.
@@ -49,6 +52,9 @@ impl Export {
         }
         if let Some(server) = fields.server {
             attribution.server = Some(number(&mut self.servers, server));
+        }
+        if let Some(class) = fields.failure {
+            attribution.failure = class.as_name().and_then(FailureClass::from_name);
         }
         if let Some(process) = fields.for_process {
             attribution.process = processes.get(&process.to_string()).copied();

@@ -73,6 +73,7 @@ enum Field {
     Time,
     Session,
     Server,
+    Failure,
     ForProcess,
     Run,
 }
@@ -92,6 +93,7 @@ fn field(name: &[u8]) -> Option<Field> {
         b"time" | b"time_ns" => Field::Time,
         b"session" => Field::Session,
         b"server" => Field::Server,
+        b"failure" => Field::Failure,
         b"for-process" | b"for_process" => Field::ForProcess,
         b"run" => Field::Run,
         _ => return None,
@@ -123,6 +125,7 @@ fn event(line: u64, fields: Fields) -> Result<Option<Event>, ImportError> {
         at,
         session,
         server,
+        failure,
         for_process,
         _,
     ] = fields;
@@ -179,6 +182,7 @@ fn event(line: u64, fields: Fields) -> Result<Option<Event>, ImportError> {
         export: export::Fields {
             session,
             server,
+            failure,
             for_process,
         },
     }))

@@ -3,6 +3,7 @@
 //! There may be millions of operations, so their fields are numbers and values are interned.
 
 use super::workload::{OpKind, Outcome};
+use crate::failure_class::FailureClass;
 use crate::interner::{ValueId, Values};
 use crate::txn;
 
@@ -64,6 +65,8 @@ pub struct Operation {
     pub function: OpKind,
     /// Indeterminate until the operation completes.
     pub outcome: Outcome,
+    /// The class of the error, if it is known.
+    pub failure: Option<FailureClass>,
 }
 
 /// A logical thread of a client, which performs one operation at a time.

@@ -116,6 +116,7 @@ pub fn import_with_end(
         let server = attribution.server.and_then(|server| server.try_into().ok());
         history.operations.push(Operation {
             server: server.unwrap_or(NO_SERVER),
+            failure: attribution.failure,
             ..new_operation(&mut history.values, process, event.at_us, op)
         });
         if export.is_some_and(|(export, _)| export.has_sessions()) {
@@ -169,6 +170,7 @@ fn new_operation(values: &mut Values, process: u32, called_us: u64, op: &PairedO
         server: NO_SERVER,
         function,
         outcome: Outcome::Unknown,
+        failure: None,
     }
 }
 

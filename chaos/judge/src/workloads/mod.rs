@@ -46,6 +46,7 @@ mod workload;
 use overwritten::SessionClaim;
 use removals::Order;
 
+pub use crate::failure_class::FailureClass;
 pub use crate::format::nemesis::{NemesisOp, nemesis_ops};
 pub use amount::Amount;
 pub use checked::{Checked, Impact};

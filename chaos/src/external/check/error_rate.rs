@@ -1,9 +1,7 @@
 //! A run is inconclusive if nearly all of its operations outside faults ended in errors (P6): a client that is
 //! misconfigured, or that talks to the wrong server, exercises next to nothing.
 //!
-//! A refusal is a valid response, not an error: a lock that is held, a `cas` that finds another value, an empty queue,
-//! a transaction that aborts. The client protocol reports both as `fail`, so they are distinguished by the operation
-//! and by the text of the error. An indeterminate operation is always an error.
+//! A refusal or an abort is a valid response, not an error: see [`failure`]. An indeterminate operation is always an error.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -12,9 +10,10 @@ use paxosctl_judge::workloads::{OpKind, Operation};
 use paxosctl_text::{count, percent, sanitize};
 
 use super::context::Context;
+use crate::external::failure::{self, may_be_refused};
 use crate::plan::TrafficAction;
 use crate::workload::interner::ValueId;
-use crate::workload::{Model, Outcome};
+use crate::workload::{FailureClass, Model, Outcome};
 
 /// The highest share of errors, in percent, with which a run can pass.
 const MAX_PERCENT: u64 = 90;
@@ -25,70 +24,8 @@ const MIN_SHARD_ATTEMPTS: u64 = 3;
 const MIN_RECOVERED: usize = 100;
 /// The number of deletions that must find nothing, if none succeeds.
 const MIN_DELETIONS: usize = 5;
-/// The longest error text that is quoted or searched, in characters.
+/// The longest error text that is quoted, in characters.
 pub(super) const MAX_CHARS: usize = 200;
-
-/// The phrase by which a client declares that a deletion found nothing.
-const ALREADY_ABSENT: &str = "already absent";
-
-/// Lower-case fragments of errors that mean an abort, whatever the operation. The codes are Maelstrom's.
-const ABORTS: [&str; 10] = [
-    "abort",
-    "conflict",
-    "deadlock",
-    "could not serialize",
-    "serialization failure",
-    "rolled back",
-    "try restarting transaction",
-    "another transaction",
-    "error 14:",
-    "error 30:",
-];
-
-/// Lower-case fragments of errors that mean that the client reached no server.
-const UNREACHED: [&str; 5] = [
-    "connect",
-    "econn",
-    "broken pipe",
-    "no route to host",
-    "unreachable",
-];
-
-/// Lower-case fragments of further errors that mean that no server evaluated the operation, whatever it was.
-const UNSERVED: [&str; 29] = [
-    "unavailable",
-    "no leader",
-    "not leader",
-    "not the leader",
-    "notleader",
-    "not_leader",
-    "no quorum",
-    "no such operation",
-    "not supported",
-    "internal error",
-    "internal server error",
-    "http 5",
-    "due to timeout",
-    "clusterdown ",
-    "crossslot ",
-    "readonly ",
-    "loading ",
-    "starting up",
-    "shutting down",
-    "too many clients",
-    "unsupported",
-    "permission denied",
-    "authenticat",
-    "syntax error",
-    "out of memory",
-    "error 1:",
-    "error 10:",
-    "error 11:",
-    "error 12:",
-];
-
-/// Lower-case fragments of errors that mean a timeout. That is a refusal only of a request for a lock.
-const TIMEOUTS: [&str; 3] = ["timeout", "timed out", "deadline exceeded"];
 
 /// Describes the excess of errors, with the most common one; `None` if the run may pass. `faults_us`: the start and the
 /// end of each fault.
@@ -101,10 +38,7 @@ pub(super) fn excess(context: &Context, faults_us: Vec<(u64, u64)>) -> Option<St
 /// Describes deletions that never found anything. A load deletes only what it has seen, so their requests may be wrong.
 fn of_deletions(context: &Context) -> Option<String> {
     let history = &context.history.asked;
-    let is_deletion = |it: &&Operation| {
-        it.function == OpKind::Write && (it.value.is_null() || context.plan.workload == Model::Set)
-    };
-    let mut deletions = context.own_ops().filter(is_deletion);
+    let mut deletions = context.own_ops().filter(|it| is_deletion(context, it));
     let is_of_load = |it: &&Operation| {
         let mut traffic = context.plan.traffic.iter();
         traffic.any(|traffic| matches!(&traffic.what, TrafficAction::Load { name, .. } if name == history.client(it)))
@@ -194,19 +128,20 @@ fn describe_unwritten(context: &Context, key: ValueId, attempt: &Operation) -> S
     )
 }
 
-/// Whether a client declared that a deletion found nothing to delete.
-pub(super) fn found_nothing(context: &Context, operation: &Operation) -> bool {
-    let values = &context.history.asked.values;
-    operation.outcome == Outcome::Fail
-        && (values.display_plain(operation.error, MAX_CHARS)).contains(ALREADY_ABSENT)
+fn is_deletion(context: &Context, operation: &Operation) -> bool {
+    operation.function == OpKind::Write
+        && (operation.value.is_null() || context.plan.workload == Model::Set)
 }
 
-/// [`is_error_response`], for an operation of the history.
-pub(super) fn is_error(context: &Context, operation: &Operation) -> bool {
-    let values = &context.history.asked.values;
-    let error = (operation.outcome == Outcome::Fail)
-        .then(|| values.display_plain(operation.error, MAX_CHARS));
-    is_error_response(operation.function, operation.outcome, error.as_deref())
+/// Whether an operation is a deletion that found nothing to delete.
+pub(super) fn found_nothing(context: &Context, operation: &Operation) -> bool {
+    (operation.outcome, operation.failure) == (Outcome::Fail, Some(FailureClass::Refused))
+        && is_deletion(context, operation)
+}
+
+/// [`failure::is_error`], for an operation of the history.
+pub(super) fn is_error(_context: &Context, operation: &Operation) -> bool {
+    failure::is_error(operation.function, operation.outcome, operation.failure)
 }
 
 impl Context<'_> {
@@ -214,29 +149,6 @@ impl Context<'_> {
     pub(crate) fn is_refusal(&self, operation: &Operation) -> bool {
         operation.outcome == Outcome::Fail && !is_error(self, operation)
     }
-}
-
-/// Whether an operation ended in an error rather than a refusal. A transaction is refused only by an abort.
-pub fn is_error_response(function: OpKind, outcome: Outcome, error: Option<&str>) -> bool {
-    let is_refusable = may_be_refused(function) && function != OpKind::Txn;
-    let failure = Failures {
-        refusable: u64::from(is_refusable),
-        unconditional: u64::from(!is_refusable),
-        has_acquires: function == OpKind::Acquire,
-        ..Failures::default()
-    };
-    match outcome {
-        Outcome::Fail if error.is_some_and(|error| error.contains(ALREADY_ABSENT)) => false,
-        Outcome::Fail => failure.errors(error.unwrap_or_default(), 1) > 0,
-        outcome => outcome != Outcome::Ok,
-    }
-}
-
-/// Whether an error says that the client reached no server. A server's own error may mention a connection too.
-pub fn is_connection_error(error: &str) -> bool {
-    let error = error.to_lowercase();
-    let mentions = |fragment: &&str| error.contains(fragment);
-    UNREACHED.iter().any(mentions) && !UNSERVED.iter().any(mentions)
 }
 
 fn of_all_operations(context: &Context, faults_us: Vec<(u64, u64)>) -> Option<String> {
@@ -248,20 +160,23 @@ fn of_all_operations(context: &Context, faults_us: Vec<(u64, u64)>) -> Option<St
         let may_be_refused = may_be_refused(operation.function);
         total += 1;
         unconditional += u64::from(!may_be_refused);
-        if operation.is_ok() || found_nothing(context, operation) {
+        if operation.is_ok() {
             continue;
         }
         let failures = failures.entry(operation.error).or_insert(Failures {
             first: index,
             ..Failures::default()
         });
-        match (operation.outcome, may_be_refused) {
-            (Outcome::Fail, true) => {
-                failures.refusable += 1;
-                failures.has_acquires |= operation.function == OpKind::Acquire;
+        match (operation.outcome, operation.failure) {
+            (Outcome::Fail, Some(FailureClass::Aborted)) => {}
+            // A failure of unknown class gets the benefit of the doubt here, even that of a transaction.
+            (Outcome::Fail, Some(FailureClass::Refused) | None) => {
+                failures.refusals += u64::from(may_be_refused);
             }
-            (Outcome::Fail, false) => failures.unconditional += 1,
-            _ => failures.unknown += 1,
+            (outcome, _) => {
+                failures.errors += 1;
+                failures.unconditional += u64::from(outcome == Outcome::Fail && !may_be_refused);
+            }
         }
     }
     let values = &context.history.asked.values;
@@ -270,7 +185,7 @@ fn of_all_operations(context: &Context, faults_us: Vec<(u64, u64)>) -> Option<St
             true => "no answer".to_owned(),
             false => values.display_plain(error, MAX_CHARS),
         };
-        let errors = failures.errors(&text, unconditional);
+        let errors = failures.count_errors(unconditional);
         (errors, Reverse(failures.first), text)
     });
     let by_text: Vec<_> = by_text.collect();
@@ -292,55 +207,20 @@ fn of_all_operations(context: &Context, faults_us: Vec<(u64, u64)>) -> Option<St
 struct Failures {
     /// The index of the first, which breaks ties between equally common errors.
     first: usize,
-    unknown: u64,
-    /// Failed operations that a healthy server [may refuse](may_be_refused), and failed operations of other kinds.
-    refusable: u64,
+    errors: u64,
+    /// Those of the errors that are definite failures of operations that are never refused.
     unconditional: u64,
-    has_acquires: bool,
+    /// Apparent refusals of operations that a healthy server [may refuse](may_be_refused).
+    refusals: u64,
 }
 
 impl Failures {
     /// Number of these failures that are errors. `unconditional` is the number of all operations that are never
     /// refused.
-    fn errors(&self, text: &str, unconditional: u64) -> u64 {
-        let text = text.to_lowercase();
-        let has = |fragments: &[&str]| fragments.iter().any(|fragment| text.contains(fragment));
+    fn count_errors(&self, unconditional: u64) -> u64 {
         // An error that most reads and writes fail with is not a refusal when a `cas` fails with it.
         let is_general = 2 * self.unconditional > unconditional;
-        let lacks_table = has(&["relation "]) && has(&["does not exist"]);
-        if has(&UNREACHED) || has(&UNSERVED) || lacks_table || text.starts_with("moved ") {
-            self.unknown + self.unconditional + self.refusable
-        } else if has(&ABORTS) {
-            self.unknown
-        } else if is_general || (has(&TIMEOUTS) && !self.has_acquires && !text.contains("lock")) {
-            self.unknown + self.unconditional + self.refusable
-        } else {
-            self.unknown + self.unconditional
-        }
-    }
-}
-
-/// Whether a healthy server responds to some operations of this kind with `fail`.
-fn may_be_refused(function: OpKind) -> bool {
-    match function {
-        OpKind::Cas
-        | OpKind::Acquire
-        | OpKind::Release
-        | OpKind::Dequeue
-        | OpKind::Txn
-        | OpKind::Transfer => true,
-        OpKind::Read
-        | OpKind::Write
-        | OpKind::Delete
-        | OpKind::Remove
-        | OpKind::Add
-        | OpKind::Append
-        | OpKind::Enqueue
-        | OpKind::Echo
-        | OpKind::Generate
-        | OpKind::Run
-        | OpKind::Send
-        | OpKind::Poll => false,
+        self.errors + if is_general { self.refusals } else { 0 }
     }
 }
 

@@ -40,7 +40,6 @@ mod watch;
 mod write_stall;
 
 pub use context::Context;
-pub use error_rate::{is_connection_error, is_error_response};
 pub use imported::judge_operations;
 
 use paxosctl_judge::workloads;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_judge::workloads::{NO_SERVER, OpKind, Operation, steps};
+use paxosctl_judge::workloads::{FailureClass, NO_SERVER, OpKind, Operation, steps};
 use paxosctl_text::sanitize;
 
 use super::context::{Context, is_failed_cas};
@@ -16,9 +16,6 @@ use crate::check::outages::{Evidence, Limit, Sampling, Scope, Wait, join};
 use crate::saved::history::Phase;
 use crate::workload::interner::ValueId;
 use crate::workload::{ModelExt, SessionState};
-
-/// The phrase by which a client declares that a `cas` found another value.
-const MISMATCH: &str = "cas mismatch";
 
 struct Collector<'a> {
     context: &'a Context<'a>,
@@ -146,16 +143,12 @@ impl Collector<'_> {
         let usual_us = self.usual_us.get(&operation.key).copied().unwrap_or(0);
         let is_slow =
             self.end_us(operation) > operation.called_us + self.limit.resolution_us.max(usual_us);
-        let values = &self.context.history.asked.values;
         match operation.function {
             // A healthy system may hold these until something arrives.
             OpKind::Dequeue | OpKind::Poll if operation.is_ok() => false,
             _ if is_slow || operation.is_ok() => is_slow,
             _ if error_rate::found_nothing(self.context, operation) => false,
-            OpKind::Cas => !values
-                .display_plain(operation.error, MAX_CHARS)
-                .to_lowercase()
-                .contains(MISMATCH),
+            OpKind::Cas => operation.failure != Some(FailureClass::Refused),
             _ if self.is_measured(operation) && operation.called_us < self.refusable_from_us => {
                 true
             }

@@ -9,7 +9,7 @@ use crate::saved::history::{FaultStep, Line};
 use crate::saved::result::{FailureSignature, InconclusiveCause, Outcome, RunResult, Verdict};
 use crate::system::Claim;
 use crate::under_test::{Action, NodeChange};
-use crate::workload::{Model, Return};
+use crate::workload::{FailureClass, Model, Return};
 
 const TWO_ADDS: &str = "ann 10..20 add 1\nann 30..40 add 2\nfinal 1000\n\
                         bob 1010..1020 read [1,2]\nbob 1030..1040 read [1,2]";
@@ -219,6 +219,43 @@ fn refusals_are_responses_and_other_failures_are_errors() {
     ] {
         let result = failing(model, 40, operation, error).check();
         assert_eq!(result.verdict, wanted, "{error}: {:?}", result.reasons);
+    }
+}
+
+#[test]
+fn a_declared_class_decides_whatever_the_error_says() {
+    for (operation, error, class, wanted) in [
+        (
+            "write x 2",
+            "request aborted",
+            FailureClass::Error,
+            Verdict::Inconclusive,
+        ),
+        (
+            "write x 2",
+            "lost the connection race",
+            FailureClass::Aborted,
+            Verdict::Pass,
+        ),
+        (
+            "cas x [7,8]",
+            "MISCONF",
+            FailureClass::Error,
+            Verdict::Inconclusive,
+        ),
+        (
+            "cas x [7,8]",
+            "it is \"unavailable\"",
+            FailureClass::Refused,
+            Verdict::Pass,
+        ),
+    ] {
+        let mut run = failing(Model::Register, 40, ("!", operation), error);
+        assert_ne!(run.check().verdict, wanted, "{error}");
+        for response in responses(&mut run).filter(|response| response.error.is_some()) {
+            response.failure = Some(class);
+        }
+        assert_eq!(run.check().verdict, wanted, "{error}");
     }
 }
 

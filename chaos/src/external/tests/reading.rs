@@ -144,6 +144,7 @@ fn generate_history(operations: u64, keys: u64, sink: &mut dyn FnMut(&Line)) {
                 error: None,
                 server: Some("s1".to_owned()),
                 session: None,
+                failure: None,
             }));
         }
     }

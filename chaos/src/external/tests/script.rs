@@ -147,6 +147,7 @@ impl SyntheticRun {
                 error: (outcome != Outcome::Ok).then(|| "no".to_owned()),
                 server: Some(format!("s{}", id % 3 + 1)),
                 session: None,
+                failure: None,
             }));
         }
     }

@@ -253,6 +253,7 @@ fn final_poll(from: u64, batch: Option<&str>, overdue: bool) -> SyntheticRun {
         error: None,
         server: None,
         session: None,
+        failure: None,
     }));
     run
 }

@@ -51,6 +51,7 @@ impl<F> ScriptedStore<F> {
             error: None,
             server: Some(who[1].into()),
             session: None,
+            failure: None,
         }));
     }
 }

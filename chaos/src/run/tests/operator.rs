@@ -110,6 +110,7 @@ impl Store {
             error: None,
             server: Some(server.into()),
             session: None,
+            failure: None,
         }));
     }
 

@@ -13,6 +13,7 @@ fn ok_response(id: u64, ms: u64) -> (Duration, Observation) {
         error: None,
         server: None,
         session: None,
+        failure: None,
     };
     (Duration::from_millis(ms), Observation::Return(response))
 }

@@ -7,8 +7,8 @@ use paxosctl_engine::plan::{Load, Plan, Traffic, TrafficAction};
 use paxosctl_engine::system::Description;
 use paxosctl_engine::workload::watch::{FinalPolls, WatchGenerator};
 use paxosctl_engine::workload::{
-    KafkaGenerator, Model, ModelExt, OpGenerator, OpKind, OpMix, Operation, Outcome, SessionState,
-    SharedKeys,
+    FailureClass, KafkaGenerator, Model, ModelExt, OpGenerator, OpKind, OpMix, Operation, Outcome,
+    SessionState, SharedKeys,
 };
 use paxosctl_judge::workloads::kafka;
 use paxosctl_node::client::{Pace, Pacer};
@@ -375,6 +375,8 @@ pub struct CompletedOp {
     pub server: Option<String>,
     /// ID of the first operation of the same session (usually a connection), if sessions are checked.
     pub began_with: Option<u64>,
+    /// The class of a definite failure, if the client declared it.
+    pub failure: Option<FailureClass>,
 }
 
 impl CompletedOp {

@@ -92,6 +92,7 @@ impl ExternalBackend {
                     error,
                     server: None,
                     began_with: None,
+                    failure: None,
                 };
                 worker.record_completions(vec![unsent], since, self.journal.inbox_mut());
             }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use paxosctl_engine::external::failure::is_error;
 use paxosctl_engine::plan::probe::Target;
 use paxosctl_engine::plan::{Plan, probe};
 use paxosctl_engine::saved::record::{Answers, Attendance};
@@ -17,7 +18,7 @@ use super::ExternalBackend;
 use super::client::{ClientKind, OP_TIMEOUT, lane_count};
 use super::error::StartError;
 use super::node_map::ProcessShare;
-use super::worker::{Worker, is_error};
+use super::worker::Worker;
 use crate::clock::monotonic;
 
 /// Pause before a server is asked again.
@@ -236,11 +237,7 @@ impl ExternalBackend {
             };
             // One of the plan's own operations may be refused, as a lock is that is taken.
             let is_refusal = self.probe.served_op(asker.targets[lane.target]).is_some()
-                && !is_error(
-                    call.operation.function,
-                    response.outcome,
-                    response.error.as_deref(),
-                );
+                && !is_error(call.operation.function, response.outcome, response.failure);
             let (target, is_ok) = (
                 asker.targets[lane.target],
                 response.outcome == Outcome::Ok || is_refusal,

@@ -379,6 +379,7 @@ impl SmokeCluster {
                             error: Some("the client is down".into()),
                             server: None,
                             session: None,
+                            failure: None,
                         });
                     }
                     _ => {}

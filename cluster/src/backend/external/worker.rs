@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use paxosctl_engine::external::check::is_error_response;
+use paxosctl_engine::external::failure::{classify, is_error};
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::record::ClientOutage;
 use paxosctl_engine::under_test::Observation;
-use paxosctl_engine::workload::{ACCOUNTS, Call, Model, OpKind, Operation, Outcome, Return, watch};
+use paxosctl_engine::workload::{
+    ACCOUNTS, Call, FailureClass, Model, OpKind, Operation, Outcome, Return, watch,
+};
 use paxosctl_hosts::{Network, Pid};
 use paxosctl_judge::txn;
 use paxosctl_judge::workloads::kafka;
@@ -22,16 +24,6 @@ use crate::redact;
 
 /// First ID of generated operations, which the plan does not list.
 const FIRST_ID: u64 = 1 << 32;
-
-/// Lower-case fragments of the errors by which a bank that limits overdrafts refuses a transfer.
-const OVERDRAFT_WORDS: [&str; 6] = [
-    "insufficient",
-    "funds",
-    "balance",
-    "negative",
-    "overdra",
-    "constraint",
-];
 
 /// The run's next operation ID and process number.
 #[derive(Debug)]
@@ -105,17 +97,6 @@ fn normalize(mut returned: CompletedOp, model: Model) -> CompletedOp {
     returned
 }
 
-/// Whether an operation neither succeeded nor was refused. A transfer is refused only by an abort, or for lack of money.
-pub(super) fn is_error(function: OpKind, outcome: Outcome, error: Option<&str>) -> bool {
-    let mentions = |word: &&str| error.is_some_and(|error| error.to_lowercase().contains(word));
-    let function = if function == OpKind::Transfer && !OVERDRAFT_WORDS.iter().any(mentions) {
-        OpKind::Txn
-    } else {
-        function
-    };
-    is_error_response(function, outcome, error)
-}
-
 /// What the closing phase needs to know of a completed operation.
 #[derive(Debug)]
 pub struct Completion {
@@ -128,6 +109,8 @@ pub struct Completion {
     /// The response in the `kafka` workload, and else `null`.
     pub stream_response: Json,
     pub is_error: bool,
+    /// Whether the error is that the client had no connection to a server.
+    pub is_unreached: bool,
     pub error: Option<String>,
     pub server: Option<String>,
 }
@@ -265,6 +248,9 @@ impl Worker {
             if returned.outcome == Outcome::Unknown {
                 self.processes[returned.session as usize] = None;
             }
+            let (function, outcome) = (returned.operation.function, returned.outcome);
+            let error = returned.error.as_deref();
+            let class = error.and_then(|error| classify(function, returned.failure, error));
             self.completions.push(Completion {
                 id: returned.id,
                 session: returned.session,
@@ -278,11 +264,8 @@ impl Worker {
                     Some(value) if self.model == Model::Stream => value.clone(),
                     _ => Json::Null,
                 },
-                is_error: is_error(
-                    returned.operation.function,
-                    returned.outcome,
-                    returned.error.as_deref(),
-                ),
+                is_error: is_error(function, outcome, class),
+                is_unreached: class == Some(FailureClass::Unreached),
                 error: returned.error.clone(),
                 server: returned.server.clone(),
                 operation: returned.operation,
@@ -295,6 +278,7 @@ impl Worker {
                 error: returned.error,
                 server: returned.server,
                 session: returned.began_with,
+                failure: class.filter(|_| outcome == Outcome::Fail),
             }));
         }
     }
@@ -305,15 +289,6 @@ mod tests {
     use paxosctl_engine::workload::Operation;
 
     use super::*;
-
-    #[test]
-    fn a_constraint_refuses_a_transfer_and_a_missing_table_does_not() {
-        let fails = |error| is_error(OpKind::Transfer, Outcome::Fail, Some(error));
-        assert!(!fails(
-            "new row for relation \"accounts\" violates check constraint"
-        ));
-        assert!(fails("relation \"balances\" does not exist"));
-    }
 
     #[test]
     fn only_a_dequeue_that_fails_as_empty_becomes_a_success() {
@@ -337,6 +312,7 @@ mod tests {
                 error: Some(error.to_owned()),
                 server: None,
                 began_with: None,
+                failure: None,
             };
             assert_eq!(normalize(returned, Model::Queue).outcome, expected);
         }

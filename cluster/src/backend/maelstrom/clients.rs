@@ -462,6 +462,7 @@ impl Clients {
             error: completion.error.clone(),
             server: server.clone(),
             session: None,
+            failure: None,
         }));
         if let (Task::FinalReads(..), Outcome::Fail) = (&client.task, completion.outcome) {
             session.retry_at = self.now + READ_RETRY_DELAY;
@@ -476,6 +477,7 @@ impl Clients {
             error: completion.error,
             server,
             began_with: None,
+            failure: None,
         };
         client.task.complete(&completed, self.now);
     }

@@ -136,6 +136,7 @@ mod tests {
                 error: Some(reason.to_owned()),
                 server: None,
                 session: None,
+                failure: None,
             };
             let mut ended = [Observation::Return(ended)];
             malformed.annotate(&Message::new("n1", "c1", &body), &mut ended);

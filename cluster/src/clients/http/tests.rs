@@ -1,5 +1,6 @@
 //! The requests of the HTTP client, and the outcomes of its responses.
 
+use paxosctl_engine::workload::FailureClass;
 use serde_json::json;
 
 use super::*;
@@ -15,9 +16,9 @@ fn outcome(options: &[&str], action: &Action, status: u16, body: &str) -> String
     };
     match api.outcome(action, &response) {
         Ok(value) => format!("ok {}", value.unwrap_or_default()),
-        Err(OpError::Rejected(_)) => "unmet".into(),
-        Err(OpError::Failed(_)) => "failed".into(),
         Err(OpError::Indeterminate(_)) => "unknown".into(),
+        Err(error) if error.keeps_connection() => "unmet".into(),
+        Err(_) => "failed".into(),
     }
 }
 
@@ -51,7 +52,7 @@ fn a_deletion_that_finds_nothing_is_refused() {
     };
     for action in [Action::Delete, Action::Remove(json!(1))] {
         let outcome = api.outcome(&action, &response);
-        assert!(matches!(outcome, Err(OpError::Rejected(text)) if text.contains("already absent")));
+        assert!(matches!(outcome, Err(OpError::Refused(text)) if text.contains("already absent")));
     }
 }
 
@@ -95,17 +96,23 @@ fn only_the_statuses_of_a_mismatch_declare_one() {
         from: None,
         to: None,
     };
-    for status in [400, 403, 404, 409, 412, 429] {
+    let (refused, error) = (Some(FailureClass::Refused), Some(FailureClass::Error));
+    for (status, class) in [
+        (400, None),
+        (403, None),
+        (404, refused),
+        (409, refused),
+        (412, refused),
+        (307, error),
+        (429, error),
+    ] {
         let response = HttpResponse {
             status,
             location: None,
             body: Default::default(),
         };
-        let Err(OpError::Rejected(reason)) = api.outcome(&cas, &response) else {
-            panic!("{status} is a refusal");
-        };
-        let is_mismatch = [404, 409, 412].contains(&status);
-        assert_eq!(reason.contains("cas mismatch"), is_mismatch, "{reason}");
+        let failure = api.outcome(&cas, &response).expect_err("a failure");
+        assert_eq!(failure.class(), class, "{status}");
     }
 }
 

@@ -60,6 +60,7 @@ fn responses_parse_in_any_json_style() {
     };
     let refused = Outcome::Fail {
         error: r#"["not","found"]"#.into(),
+        class: None,
     };
     let unknown = Outcome::Info {
         error: "no reason given".into(),
@@ -103,6 +104,18 @@ fn malformed_lines_report_a_reason() {
 }
 
 #[test]
+fn only_a_failure_has_a_class_and_it_must_be_known() {
+    for value in [r#""conflict""#, "true"] {
+        let line = format!(r#"{{"id":1,"type":"fail","failure":{value}}}"#);
+        assert_malformed(line.as_bytes(), r#"`failure` must be "refused", "aborted""#);
+    }
+    assert_eq!(
+        read(br#"{"id":1,"type":"ok","failure":false}"#),
+        [ok(1, None)]
+    );
+}
+
+#[test]
 fn displayed_text_is_sanitized() {
     let ClientLine::Malformed { line, .. } = &read(b"\x1b[2J\xff\x07 out of memory\n")[0] else {
         panic!("malformed");
@@ -115,7 +128,7 @@ fn displayed_text_is_sanitized() {
     let ClientLine::Answer(response) = &read(long.as_bytes())[0] else {
         panic!("an answer");
     };
-    let Outcome::Fail { error } = &response.outcome else {
+    let Outcome::Fail { error, .. } = &response.outcome else {
         panic!("a failure");
     };
     assert!(error.starts_with("\\u{1b}[2Jxx") && error.len() < 1000);
@@ -178,9 +191,10 @@ fn any_value() -> impl Strategy<Value = Value> {
 }
 
 fn any_response() -> impl Strategy<Value = ClientResponse> {
+    let class = prop::option::of(prop::sample::select(&FailureClass::ALL[..]));
     let outcome = prop_oneof![
         prop::option::of(any_value()).prop_map(|value| Outcome::Ok { value }),
-        "[a-z ]{0,20}".prop_map(|error| Outcome::Fail { error }),
+        ("[a-z ]{0,20}", class).prop_map(|(error, class)| Outcome::Fail { error, class }),
         "[a-z ]{0,20}".prop_map(|error| Outcome::Info { error }),
     ];
     (any::<u64>(), outcome, prop::option::of("[a-z0-9]{1,8}")).prop_map(|(id, outcome, server)| {

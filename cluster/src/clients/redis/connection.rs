@@ -204,7 +204,8 @@ impl Connection {
             let address =
                 Address::resolve(&target, Redis::DEFAULT_PORT).map_err(OpError::Failed)?;
             let wire = BufferedStream::connect(&address).await;
-            let mut wire = wire.map_err(|error| OpError::Failed(format!("{target}: {error}")))?;
+            let mut wire =
+                wire.map_err(|error| OpError::Unreached(format!("{target}: {error}")))?;
             redis.prepare(&mut wire).await?;
             self.read_only.remove(&target);
             self.wires.insert(target.clone(), wire);

@@ -87,6 +87,7 @@ mod tests {
             error: None,
             server: None,
             session: None,
+            failure: None,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Applies history lines, node events and trace steps to the view model.
 
 use paxosctl_engine::chat::trace::{MessageOutcome, TraceEvent, TraceStep};
+use paxosctl_engine::external::failure::classify;
 use paxosctl_engine::name::{parse_link, server_of};
 use paxosctl_engine::saved::history::message_text::message_type;
 use paxosctl_engine::saved::history::{ActionLine, HEAL, Line, Phase, injections};
@@ -77,7 +78,10 @@ impl ViewModel {
             }
             Line::Return(completion) => {
                 let (id, server) = ((0, completion.id), completion.server.as_deref());
-                let outcome = (completion.outcome, completion.error.as_deref());
+                let failed = self.pending_function(id).zip(completion.error.as_deref());
+                let class = failed
+                    .and_then(|(function, error)| classify(function, completion.failure, error));
+                let outcome = (completion.outcome, class);
                 self.complete(at_us, id, outcome, server, || describe_return(completion));
             }
             Line::Leader { server, .. } => self.set_leader(at_us, None, server),

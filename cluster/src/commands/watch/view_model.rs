@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use paxosctl_engine::external::check::is_error_response;
+use paxosctl_engine::external::failure::is_error;
 use paxosctl_engine::name::server_of;
 use paxosctl_engine::report::{OperationKey, response_time};
 use paxosctl_engine::system::System;
-use paxosctl_engine::workload::{OpKind, Outcome};
+use paxosctl_engine::workload::{FailureClass, OpKind, Outcome};
 use paxosctl_faults::link::Rule;
 use paxosctl_text::{message, sanitize, truncate};
 
@@ -194,12 +194,17 @@ impl ViewModel {
         self.pending.insert(id, pending);
     }
 
+    /// The kind of a pending operation of an external system.
+    pub fn pending_function(&self, id: OperationId) -> Option<OpKind> {
+        self.pending.get(&id)?.function
+    }
+
     /// Records the completion of an operation, by `server` if known.
     pub fn complete(
         &mut self,
         at_us: u64,
         id: OperationId,
-        (outcome, error): (Outcome, Option<&str>),
+        (outcome, class): (Outcome, Option<FailureClass>),
         server: Option<&str>,
         describe: impl FnOnce() -> String,
     ) {
@@ -207,7 +212,7 @@ impl ViewModel {
             return;
         };
         let took_us = at_us.saturating_sub(pending.at_us);
-        let is_refused = |function| !is_error_response(function, outcome, error);
+        let is_refused = |function| !is_error(function, outcome, class);
         let is_refusal = outcome == Outcome::Fail && pending.function.is_some_and(is_refused);
         let name = sanitize(&self.nodes[pending.client].name);
         let key = (pending.at_us, took_us.max(1), name);
@@ -407,9 +412,9 @@ mod tests {
     #[test]
     fn a_refusal_is_an_answer_but_an_error_is_not() {
         let mut view = ViewModel::default();
-        for (id, error) in [(1, "mismatch"), (2, "connection refused")] {
+        for (id, class) in [(1, FailureClass::Refused), (2, FailureClass::Unreached)] {
             view.invoke(0, (0, id), "ann", Some(OpKind::Cas), String::new);
-            view.complete(1, (0, id), (Outcome::Fail, Some(error)), None, String::new);
+            view.complete(1, (0, id), (Outcome::Fail, Some(class)), None, String::new);
         }
         let frame = frame(&mut view);
         assert_eq!(

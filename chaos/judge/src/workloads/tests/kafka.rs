@@ -30,6 +30,7 @@ pub(super) fn check_stream(operations: &[Step]) -> Vec<Checked> {
             server: NO_SERVER,
             function,
             outcome,
+            failure: None,
         });
     }
     let end = FinalReads {

@@ -307,6 +307,7 @@ impl Simulation {
             error: None,
             server: None,
             session: None,
+            failure: None,
         };
         match response {
             Ok(value) => {
@@ -338,6 +339,7 @@ impl Simulation {
             error: Some("timeout".to_owned()),
             server: None,
             session: None,
+            failure: None,
         }));
         if self.model == Model::Mutex {
             self.store.release_locks(&mut client.session, &self.keys);

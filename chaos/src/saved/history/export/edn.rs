@@ -67,6 +67,9 @@ impl Display for Edn<'_> {
             out.write_str(", :error ")?;
             quoted(error, out)?;
         }
+        if let Some(class) = line.failure {
+            write!(out, ", :failure :{}", class.as_str())?;
+        }
         out.write_str("}")
     }
 }

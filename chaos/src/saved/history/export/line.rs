@@ -7,6 +7,7 @@ use serde_json::Value as Json;
 
 use crate::saved::history::{ActionLine, Death};
 use crate::under_test::{Action, NodeChange};
+use crate::workload::FailureClass;
 
 /// One line; see the documentation of [`super`] for the fields.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -39,6 +40,8 @@ pub struct Line<'a> {
     pub effect: Option<&'a [NodeChange]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Cow<'a, str>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<FailureClass>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,6 +148,7 @@ pub(crate) fn blank(process: Process, function: Function<'_>) -> Line<'_> {
         planned: None,
         effect: None,
         error: None,
+        failure: None,
     }
 }
 

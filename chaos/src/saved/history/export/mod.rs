@@ -21,6 +21,7 @@
 //! | `:planned` | `planned` | the fault as written in the plan: `kill leader` |
 //! | `:effect` | `effect` | the observed changes of a completed action: `[{"change":"exited","node":"s1","status":"signal 9"}]` |
 //! | `:error` | `error` | why an operation failed or is indeterminate, or an action could not be executed; of `died`, how the process ended |
+//! | `:failure` | `failure` | of other systems, on a `fail`: its class, if that is known: `refused`, `aborted`, `unreached` or `error` |
 //! | `:for-process` | `for_process` | of other systems, on a call: the process that made it, where `process` is a spare number because that process returned in the same microsecond |
 //! | `:run` | `run` | of other systems, on the last line: how the run ended. `servers`, how many of them were `running`, whether the run was `complete`, `final_reads_ns`, the time at which the final reads began, or nil, and `faults_ns`, the start and the end of each fault |
 //!

@@ -49,6 +49,10 @@ pub(super) fn write_completion(line: &mut Vec<u8>, response: &Return) -> serde_j
         line.extend_from_slice(br#","session":"#);
         number(line, session);
     }
+    if let Some(class) = response.failure {
+        line.extend_from_slice(br#","failure":"#);
+        text(line, class.as_str())?;
+    }
     line.push(b'}');
     Ok(())
 }
@@ -94,7 +98,7 @@ mod tests {
 
     use super::*;
     use crate::saved::history::Line;
-    use crate::workload::{OpKind, Operation};
+    use crate::workload::{FailureClass, OpKind, Operation};
 
     fn value() -> impl Strategy<Value = Option<Json>> {
         prop_oneof![
@@ -117,6 +121,7 @@ mod tests {
             (client, error) in (".{0,9}", prop::option::of(".{0,9}")),
             function in prop::sample::select(&OpKind::ALL[..]),
             outcome in prop::sample::select(&[Outcome::Ok, Outcome::Fail, Outcome::Unknown][..]),
+            failure in prop::option::of(prop::sample::select(&FailureClass::ALL[..])),
         ) {
             let mut line = Vec::new();
             let called = Call {
@@ -132,7 +137,7 @@ mod tests {
             let mut line = Vec::new();
             let server = error.clone().map(|error| error + "\"");
             let session = server.is_some().then_some(numbers.1);
-            let completion = Return { at_us: numbers.0, id: numbers.1, outcome, value, error, server, session };
+            let completion = Return { at_us: numbers.0, id: numbers.1, outcome, value, error, server, session, failure };
             write_completion(&mut line, &completion).expect("memory");
             let expected = serde_json::to_vec(&Line::Return(completion)).expect("JSON");
             prop_assert_eq!(String::from_utf8(line), String::from_utf8(expected));

@@ -77,7 +77,12 @@ public final class KafkaClient {
     }
 
     /** A response without its id. The type is "ok", "fail" (it never takes effect) or "info" (unknown). */
-    record Response(String type, Object value, String error, String server) {
+    record Response(String type, Object value, String error, String server, String failure) {
+        /** A healthy cluster refuses nothing, so a failure is an error unless the plan asked for an abort. */
+        Response(String type, Object value, String error, String server) {
+            this(type, value, error, server, type.equals("fail") ? "error" : null);
+        }
+
         static Response ok(Object value, String server) {
             return new Response("ok", value, null, server);
         }
@@ -207,6 +212,7 @@ public final class KafkaClient {
             line.put("type", response.type());
             line.put("value", response.value());
             line.put("error", response.error());
+            line.put("failure", response.failure());
             line.put("server", response.server());
             line.values().removeIf(Objects::isNull);
             print(line);
@@ -504,7 +510,7 @@ public final class KafkaClient {
                         case "poll" -> results.add(List.of("poll", pollOnce((Map<?, ?>) step.get(1), consumed)));
                         default -> {
                             abort();
-                            return new Response("fail", null, "aborted", null);
+                            return new Response("fail", null, "aborted", null, "aborted");
                         }
                     }
                 }

@@ -27,7 +27,7 @@ import pymongo
 from pymongo import MongoClient, ReadPreference, WriteConcern, monitoring
 from pymongo.client_session import ClientSession
 from pymongo.collection import Collection
-from pymongo.errors import DuplicateKeyError, PyMongoError
+from pymongo.errors import AutoReconnect, DuplicateKeyError, OperationFailure, PyMongoError
 from pymongo.read_concern import ReadConcern
 
 Document = dict[str, Any]
@@ -38,6 +38,8 @@ OPERATION_TIMEOUT = 4.0
 POLL_INTERVAL = 0.1
 MAX_VOTING_MEMBERS = 7
 NOT_WRITABLE_PRIMARY = 10107
+# WriteConflict and NoSuchTransaction.
+ABORT_CODES = (112, 251)
 DATABASE = os.environ.get("PAXOSCTL_DATABASE", "paxosctl")
 COLLECTION = "data"
 WORKLOADS = ("register", "set", "log", "counter", "list-append")
@@ -175,6 +177,14 @@ class Mismatch(Exception):
     """A compare-and-set found another value."""
 
 
+def failure_class(error: PyMongoError) -> str:
+    """The client protocol's `failure` for an error of the driver."""
+    if isinstance(error, OperationFailure) and error.code in ABORT_CODES:
+        return "aborted"
+    # Its subclasses are timeouts, and the errors of a server that is not the primary.
+    return "unreached" if type(error) is AutoReconnect else "error"
+
+
 def encode(value: Any) -> str | None:
     return None if value is None else json.dumps(value, sort_keys=True)
 
@@ -213,6 +223,7 @@ class Client:
             # an earlier one may still take effect.
             outcome = "fail" if self.possible_writes() == 1 else "info"
             response = {"type": outcome, "error": "cas mismatch: the current value differs"}
+            response["failure"] = "refused"
         except PyMongoError as error:
             outcome = "info" if self.possible_writes() else "fail"
             # The driver appends the whole reply, the topology or its timeouts to the message.
@@ -220,6 +231,7 @@ class Client:
             for appendix in (", full error:", ", Timeout:", " (configured timeouts:"):
                 message = message.partition(appendix)[0]
             response = {"type": outcome, "error": f"{type(error).__name__}: {message[:200]}"}
+            response["failure"] = failure_class(error)
         if self.attempts.server is not None:
             response["server"] = self.attempts.server
         # The session continues across servers and errors, as the driver's session does.

@@ -1,7 +1,6 @@
 //! The closing phase's part for the plan's clients: their processes and their error rates, with the roll call as the control.
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::external::check::is_connection_error;
 use paxosctl_engine::saved::record::{Fact, LastingErrors, Retries, Service, StuckClient};
 
 use super::error_rate::{FIRST_OPERATIONS, Route};
@@ -17,7 +16,7 @@ impl ExternalBackend {
         let is_misdirected = self.may_choose_removed()
             && match &done.server {
                 Some(server) => self.nodes.is_absent(server),
-                None => done.error.as_deref().is_some_and(is_connection_error),
+                None => done.is_unreached,
             };
         let closing = &mut self.closing;
         let Some(load) = closing.loads.get_mut(client) else {

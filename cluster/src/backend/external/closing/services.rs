@@ -358,6 +358,7 @@ mod tests {
                 has_value: result == "value",
                 stream_response: Json::Null,
                 is_error: matches!(result, "error" | "unknown"),
+                is_unreached: false,
                 error: None,
                 server: None,
             };

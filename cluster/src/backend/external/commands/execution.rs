@@ -282,6 +282,7 @@ impl Commands {
                 error: failure.as_ref().map(CommandFailure::summary),
                 server: None,
                 session: None,
+                failure: None,
             })
         }));
         if let Some(turn) = attempt.turn {

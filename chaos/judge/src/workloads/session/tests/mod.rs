@@ -45,6 +45,7 @@ fn history(ops: &[Op]) -> History {
             } else {
                 Outcome::Unknown
             },
+            failure: None,
         });
     }
     history

@@ -232,6 +232,7 @@ impl Simulation {
             error: error.map(str::to_owned),
             server: None,
             session: None,
+            failure: None,
         }));
         match outcome {
             Outcome::Ok => {}

@@ -132,6 +132,7 @@ fn record(
         error: None,
         server: Some(format!("s{}", id % 3 + 1)),
         session: None,
+        failure: None,
     }));
     value
 }

@@ -144,10 +144,10 @@ impl ClientProcess {
         if open.timed_out {
             return None;
         }
-        let (outcome, value, error) = match response.outcome {
-            jsonl::Outcome::Ok { value } => (Outcome::Ok, value, None),
-            jsonl::Outcome::Fail { error } => (Outcome::Fail, None, Some(error)),
-            jsonl::Outcome::Info { error } => (Outcome::Unknown, None, Some(error)),
+        let (outcome, value, error, failure) = match response.outcome {
+            jsonl::Outcome::Ok { value } => (Outcome::Ok, value, None, None),
+            jsonl::Outcome::Fail { error, class } => (Outcome::Fail, None, Some(error), class),
+            jsonl::Outcome::Info { error } => (Outcome::Unknown, None, Some(error), None),
         };
         self.has_received |= open.operation.function == OpKind::Dequeue
             && value.as_ref().is_some_and(|value| !value.is_null());
@@ -169,6 +169,7 @@ impl ClientProcess {
             outcome,
             value,
             error,
+            failure,
             server: if outcome == Outcome::Ok {
                 self.server.clone()
             } else {
@@ -231,6 +232,7 @@ impl PendingOp {
             error: Some(reason),
             server,
             began_with: None,
+            failure: None,
         }
     }
 }
