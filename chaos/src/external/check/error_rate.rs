@@ -13,7 +13,7 @@ use super::context::Context;
 use crate::external::failure::{self, may_be_refused};
 use crate::plan::TrafficAction;
 use crate::workload::interner::ValueId;
-use crate::workload::{FailureClass, Model, Outcome};
+use crate::workload::{FailureClass, ModelExt, Outcome};
 
 /// The highest share of errors, in percent, with which a run can pass.
 const MAX_PERCENT: u64 = 90;
@@ -130,7 +130,7 @@ fn describe_unwritten(context: &Context, key: ValueId, attempt: &Operation) -> S
 
 fn is_deletion(context: &Context, operation: &Operation) -> bool {
     operation.function == OpKind::Write
-        && (operation.value.is_null() || context.plan.workload == Model::Set)
+        && (operation.value.is_null() || context.plan.workload.spec().has(OpKind::Remove))
 }
 
 /// Whether an operation is a deletion that found nothing to delete.

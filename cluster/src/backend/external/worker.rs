@@ -7,12 +7,11 @@ use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::record::ClientOutage;
 use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::{
-    ACCOUNTS, Call, FailureClass, Model, OpKind, Operation, Outcome, Return, watch,
+    Call, FailureClass, Model, ModelExt, OpKind, Operation, Outcome, Return, SessionState,
 };
 use paxosctl_hosts::{Network, Pid};
 use paxosctl_judge::txn;
-use paxosctl_judge::workloads::kafka;
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 
 use super::client::{Client, ClientKind};
 use super::error::StartError;
@@ -56,38 +55,18 @@ fn take_next(number: &mut u64) -> u64 {
     *number - 1
 }
 
-/// Normalizes a response for the history. A response that does not match its transaction is indeterminate, an
-/// account missing from a bank read holds 0, and a dequeue from an empty queue succeeds.
+/// Normalizes a response for the history. A response that does not match its request is indeterminate, and
+/// a dequeue from an empty queue succeeds.
 fn normalize(mut returned: CompletedOp, model: Model) -> CompletedOp {
-    if (model, returned.operation.function, returned.outcome)
-        == (Model::Bank, OpKind::Read, Outcome::Ok)
-        && let Some(found) = returned
-            .value
-            .get_or_insert_with(|| json!({}))
-            .as_object_mut()
-    {
-        for account in 0..ACCOUNTS {
-            found.entry(account.to_string()).or_insert(0.into());
-        }
-    }
     let function = returned.operation.function;
     if (function, returned.outcome) == (OpKind::Dequeue, Outcome::Fail)
         && is_empty_dequeue(returned.outcome, None, returned.error.as_deref())
     {
         (returned.outcome, returned.value, returned.error) = (Outcome::Ok, None, None);
     }
-    if (function == OpKind::Txn || matches!(model, Model::Stream | Model::Watch))
-        && returned.outcome == Outcome::Ok
-    {
-        let request = returned.operation.value.clone().unwrap_or_default();
-        let response = returned.value.take();
-        let recorded = match model {
-            Model::Stream => kafka::record(function, &request, &response.unwrap_or_default()),
-            Model::Watch => watch::record(function, &request, &response.unwrap_or_default()),
-            _ => txn::answer(&request, response),
-        };
-        match recorded {
-            Ok(value) => returned.value = Some(value),
+    if returned.outcome == Outcome::Ok {
+        match (model.spec().record)(&returned.operation, returned.value.take()) {
+            Ok(value) => returned.value = value,
             Err(reason) => {
                 returned.outcome = Outcome::Unknown;
                 returned.error = Some(redact::mask_except(&reason, &[txn::MISMATCH_PREFIX]));
@@ -261,7 +240,9 @@ impl Worker {
                     .as_ref()
                     .is_some_and(|value| !value.is_null()),
                 stream_response: match &returned.value {
-                    Some(value) if self.model == Model::Stream => value.clone(),
+                    Some(value) if self.model.spec().session == SessionState::Consumer => {
+                        value.clone()
+                    }
                     _ => Json::Null,
                 },
                 is_error: is_error(function, outcome, class),
