@@ -9,6 +9,7 @@
 pub mod bench;
 pub mod chat;
 pub mod check;
+pub mod crash_report;
 pub mod external;
 pub mod fail_fast;
 pub mod fault;

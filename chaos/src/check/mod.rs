@@ -8,7 +8,6 @@ mod ack_gaps;
 pub(crate) mod ack_latency;
 pub(crate) mod acked_share;
 pub mod checker;
-mod crash_excerpt;
 pub(crate) mod deviation;
 pub(crate) mod during_fault;
 mod examination;

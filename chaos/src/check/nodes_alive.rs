@@ -2,8 +2,8 @@
 
 use paxosctl_text::{count, sanitize};
 
-use super::crash_excerpt::excerpt;
 use super::{CheckBase, Findings};
+use crate::crash_report::excerpt;
 use crate::saved::record::ProcessCrash;
 use crate::saved::result::{CheckId, CheckResult, ReasonCode, Violation, ViolationKind};
 use crate::under_test::ExitStatus;

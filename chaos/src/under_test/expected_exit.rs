@@ -1,5 +1,7 @@
 //! Decides whether a process exit is expected or a finding.
 
+use crate::crash_report::ExitStatus;
+
 /// The kind of exit that was requested of a node's process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExpectedExit {
@@ -9,4 +11,15 @@ pub enum ExpectedExit {
     InOrder,
     /// The process was killed or stopped: no exit is reported.
     Asked,
+}
+
+impl ExitStatus {
+    /// Whether the status fits the kind of exit that was requested.
+    pub fn is_expected(&self, expected: ExpectedExit) -> bool {
+        match expected {
+            ExpectedExit::Asked => true,
+            ExpectedExit::InOrder => *self == ExitStatus::Code(0),
+            ExpectedExit::Unasked => false,
+        }
+    }
 }

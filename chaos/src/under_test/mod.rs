@@ -6,8 +6,6 @@
 mod clients;
 mod clock;
 mod damage;
-mod exit_status;
-mod exit_text;
 mod expected_exit;
 mod host_fault_rules;
 mod jobs;
@@ -17,7 +15,6 @@ mod operator;
 mod preconditions;
 mod probes;
 mod query;
-pub mod stack_trace;
 mod triggers;
 
 use std::time::Duration;
@@ -28,6 +25,7 @@ use paxosctl_faults::link::Rule;
 use paxosctl_node::ids::Slot;
 use serde::{Deserialize, Serialize};
 
+pub use crate::crash_report::ExitStatus;
 use crate::fault::DiskDamage;
 use crate::fault::FilePattern;
 use crate::plan::Load;
@@ -36,7 +34,6 @@ use crate::workload::Operation;
 pub use clients::{ClientBackend, ClosingStep, CommandStage};
 pub use clock::{clock_offset, describe_clock_change};
 pub use damage::{ServerDisks, format_file_list, why_no_roll_back};
-pub use exit_status::{CRASH_MARKERS, Crash, ExitStatus};
 pub use expected_exit::ExpectedExit;
 pub use host_fault_rules::HostFaultTables;
 pub use jobs::{JobId, JobTable, RunningAction};

@@ -6,9 +6,9 @@ use anstream::adapter::strip_str;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+use crate::crash_report::{is_trace_heading, starts_stack_trace};
 use crate::fnv::fnv1a;
 use crate::report::text::truncate;
-use crate::under_test::stack_trace::starts_stack_trace;
 
 /// Longer lines are truncated.
 const MAX_CHARS: usize = 500;
@@ -69,9 +69,7 @@ impl Message {
     }
 
     pub fn is_in_stack_trace(&self) -> bool {
-        starts_stack_trace(&self.text)
-            || self.text.starts_with("Traceback (")
-            || self.text.starts_with("  ")
+        is_trace_heading(&self.text) || self.text.starts_with("  ")
     }
 
     /// The text without the fields of a structured line.

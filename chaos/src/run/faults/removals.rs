@@ -16,13 +16,14 @@ use std::time::Duration;
 
 use super::operator::RETRY_PAUSE;
 use super::{ActionOrigin, InjectionId, Job, Run};
+use crate::crash_report::Crash;
 use crate::fault::FaultEffect;
 use crate::name::server_of;
 use crate::plan::Fault;
 use crate::saved::history::{FaultStep, micros};
 use crate::saved::record::Removal;
 use crate::system::Membership;
-use crate::under_test::{Action, Crash, ExitStatus, NodeChange};
+use crate::under_test::{Action, ExitStatus, NodeChange};
 
 /// A server that may not be a member.
 pub(super) struct Absence {

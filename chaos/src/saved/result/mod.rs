@@ -4,7 +4,6 @@ pub(crate) mod anomalies;
 mod assertions;
 mod check;
 mod code_coverage;
-mod crash_name;
 mod damage;
 mod delays;
 mod explanation;
@@ -31,7 +30,6 @@ pub use code_coverage::{
     CodeCoverage, CodeHit, CodeOrigin, CodeSummary, FunctionCoverage, ProgramCoverage, ProgramRun,
     Reached, UnitCoverage,
 };
-pub use crash_name::constant_words;
 pub use damage::Damage;
 pub(crate) use damage::OpDamage;
 pub use delays::{MachineDelays, WriteStall};

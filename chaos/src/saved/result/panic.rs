@@ -5,8 +5,8 @@ use std::fmt;
 use paxosctl_text::{count, grouped, sanitize, timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::crash_name::constant_words;
 use super::{RunResult, Verdict};
+use crate::crash_report::panic_cause;
 use crate::saved::record::Occurrence;
 
 /// The panics or uncaught exceptions of one server that have the same message, apart from its numbers.
@@ -30,15 +30,9 @@ impl PanicRow {
         }
     }
 
-    /// The part of the message that is the same in every run. A Rust panic keeps its location, but not its thread.
+    /// The part of the message that is the same in every run.
     pub(crate) fn cause(&self) -> String {
-        let rust = self.message.split_once(" panicked at ");
-        match rust.and_then(|(_, rest)| rest.split_once(' ')) {
-            Some((location, message)) if location.contains(".rs:") => {
-                format!("{location} {}", constant_words(message))
-            }
-            _ => constant_words(&self.message),
-        }
+        panic_cause(&self.message)
     }
 }
 

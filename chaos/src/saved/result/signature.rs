@@ -5,7 +5,7 @@ use std::fmt;
 
 use paxosctl_text::sanitize;
 
-use super::{AssertionStatus, CheckResult, Outcome, RunResult, Violation, ViolationKind};
+use super::{AssertionStatus, CheckId, CheckResult, Outcome, RunResult, Violation, ViolationKind};
 
 /// The identity of a violation across runs: its check and its subject. Servers, clients, times and counts are ignored.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,7 +72,7 @@ impl FailureSignature {
             let rows = result
                 .assertions
                 .iter()
-                .filter(|_| check.property == "assertions");
+                .filter(|_| check.id() == CheckId::Assertions);
             let failed = rows.filter(|row| row.status == AssertionStatus::Violated);
             all.extend(failed.map(|row| {
                 of(&ViolationKind::Assertion {

@@ -8,7 +8,7 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::crash_name::excerpt_in;
+use super::violation::excerpt_in;
 use crate::check::spec::{CheckId, CheckSpec, Tag};
 use crate::saved::history::operation_error::transaction_mismatch;
 use crate::saved::result::{

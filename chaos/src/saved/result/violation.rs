@@ -5,8 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::CheckId;
 use super::Violation;
-use super::crash_name::{cause, excerpt_in, fatal_message};
-use crate::under_test::ExitStatus;
+use crate::crash_report::{ExitStatus, cause, fatal_message};
 use crate::workload;
 
 /// A longer fatal message is named by its constant words, since its times and ids would crowd them out.
@@ -95,6 +94,11 @@ impl Violation {
         let of_operations = starts_us.min().zip(ends_us.max());
         of_operations.or(self.at_us.zip(self.at_us))
     }
+}
+
+/// The excerpt in the message of an exit. It is indented there, unlike the first line and a note.
+pub(super) fn excerpt_in(message: &str) -> Vec<&str> {
+    Vec::from_iter(message.lines().filter_map(|line| line.strip_prefix("  ")))
 }
 
 impl ViolationKind {

@@ -17,9 +17,7 @@ use memchr::memmem;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::pipe2;
-use paxosctl_engine::under_test::stack_trace::{
-    is_frame, is_indented, reports_fault, starts_stack_trace,
-};
+use paxosctl_engine::crash_report::{is_goroutine_heading, tail};
 
 use super::output_timestamps::TimestampIndex;
 use crate::clock::monotonic;
@@ -33,8 +31,6 @@ pub use escapes::{EscapeFilter, without_escapes};
 const CHUNK_BYTES: usize = 64 << 10;
 /// Maximum number of characters reported per line.
 const MAX_LINE_CHARS: usize = 500;
-/// Number of lines above the tail that are searched for the start of a stack trace.
-const MAX_FRAMES: usize = 200;
 
 /// Bytes that a log keeps from its start and its end.
 #[derive(Debug, Clone, Copy)]
@@ -276,71 +272,24 @@ impl CaptureState {
     }
 }
 
-/// The last lines of a log, with very long ones truncated. Java and Node.js print the error above a stack trace; if the
-/// trace would push it out, only the first frame of each trace is kept.
+/// The [`tail`] of a log, with very long lines truncated.
 pub fn last_lines(log: &Path, count: usize) -> Vec<String> {
     last_lines_from(log, 0, count)
 }
 
-/// Like [`last_lines`], without the bytes before `offset`. The cause of a panic is kept, however long its stack trace is.
+/// Like [`last_lines`], without the bytes before `offset`.
 pub fn last_lines_from(log: &Path, offset: u64, count: usize) -> Vec<String> {
     // Go prints the stack of every goroutine.
     let mut all = process::lines_from(log, offset, 64 << 10);
-    if all.iter().any(|line| line.starts_with("goroutine ")) {
+    if all.iter().any(|line| is_goroutine_heading(line)) {
         all = process::lines_from(log, offset, 16 << 20);
     }
-    let last = |count: usize| all[all.len().saturating_sub(count)..].to_vec();
-    let mut lines = last(count);
-    if lines.first().is_some_and(|line| is_frame(line)) {
-        lines = last(count + MAX_FRAMES);
-        lines.dedup_by(|next, first| is_frame(first) && is_frame(next));
-        lines.drain(..lines.len().saturating_sub(count));
-    }
-    let is_cause = |line: &String| {
-        starts_stack_trace(line)
-            || line.starts_with("Traceback (")
-            || (reports_fault(line) && !line.starts_with('['))
-    };
-    if let Some(cause) = all.iter().rposition(is_cause)
-        && !lines.contains(&all[cause])
-        && all[cause..].iter().filter(|it| is_indented(it)).count() * 3 > all.len() - cause
-    {
-        // The next lines have the signal, and the top of the stack.
-        lines
-            .iter_mut()
-            .zip(&all[cause..])
-            .take((count / 4).max(2))
-            .for_each(|(line, kept)| line.clone_from(kept));
-    }
-    if let Some(mut cause) = until_crash_cause(all) {
-        lines = cause.split_off(cause.len().saturating_sub(count));
-    }
-    let lines = lines.into_iter();
+    let lines = tail(&all, count).into_iter();
     let short = lines.map(|line| match line.char_indices().nth(MAX_LINE_CHARS) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line,
     });
     short.collect()
-}
-
-/// The output up to the cause of a crash report of Redis or Valkey, if it ends with one. Hundreds of lines of registers
-/// and statistics follow the cause.
-fn until_crash_cause(mut lines: Vec<String>) -> Option<Vec<String>> {
-    const FOOTER_LINES: usize = 10;
-    const CAUSES: [&str; 3] = ["Guru Meditation", "is not true", "crashed by signal"];
-    let start = (lines.iter()).rposition(|line| line.contains(" BUG REPORT START"))?;
-    // A second crash may cut the report short.
-    if lines[start..]
-        .iter()
-        .rev()
-        .skip(FOOTER_LINES)
-        .any(|line| line.contains(" BUG REPORT END"))
-    {
-        return None;
-    }
-    let is_cause = |line: &String| CAUSES.iter().any(|cause| line.contains(cause));
-    lines.truncate(start + lines[start..].iter().position(is_cause)? + 1);
-    Some(lines)
 }
 
 #[cfg(test)]

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use paxosctl_engine::saved::history::operation_error::{MALFORMED, RAISED};
 use paxosctl_engine::under_test::Observation;
-use paxosctl_engine::under_test::stack_trace::{is_frame, is_indented, is_python_frame};
 use paxosctl_engine::workload::Outcome;
 
 use super::message::Message;
@@ -91,28 +90,6 @@ impl StrayReasons {
     }
 }
 
-/// Finds an exception or panic with a stack trace in a program's last lines, and returns its message as one line.
-pub fn raised(lines: &[String]) -> Option<String> {
-    let is_message = |line: &&String| !line.trim().is_empty() && !is_indented(line);
-    // Python prints the message after the trace.
-    if let Some(frame) = lines.iter().rposition(|line| is_python_frame(line)) {
-        return lines[frame..].iter().find(is_message).cloned();
-    }
-    // Rust prints it first, on two lines.
-    if let Some(index) = lines
-        .iter()
-        .rposition(|line| line.contains(" panicked at "))
-    {
-        let end = lines.len().min(index + 2);
-        return Some(lines[index..end].join(" "));
-    }
-    // Java and JavaScript print it first too.
-    let frame = lines
-        .iter()
-        .position(|line| is_frame(line) && line.contains(':'))?;
-    lines[..frame].iter().rfind(is_message).cloned()
-}
-
 #[cfg(test)]
 mod tests {
     use paxosctl_engine::workload::Return;
@@ -152,22 +129,5 @@ mod tests {
             annotated("error", 6, "error 13: crashed"),
             "error 13: crashed"
         );
-    }
-
-    #[test]
-    fn exception_is_found_in_stderr() {
-        let found = |text: &str| {
-            let lines: Vec<String> = text.lines().map(str::to_owned).collect();
-            raised(&lines)
-        };
-        let python = "I am n0\nTraceback (most recent call last):\n  File \"x.py\", line 3, in <module>\n    \
-                      body['msg']\n    ~~~~^^^^^\nKeyError: 'msg'\n";
-        assert_eq!(found(python).as_deref(), Some("KeyError: 'msg'"));
-        let rust = "thread 'main' panicked at src/main.rs:3:5:\nno message\nnote: run with";
-        let expected = "thread 'main' panicked at src/main.rs:3:5: no message";
-        assert_eq!(found(rust).as_deref(), Some(expected));
-        let script = "/x.js:3\nTypeError: x is undefined\n    at main (/x.js:3:5)\n    at x";
-        assert_eq!(found(script).as_deref(), Some("TypeError: x is undefined"));
-        assert_eq!(found("I am n0\n  at work\nasked at 3:05"), None);
     }
 }

@@ -27,6 +27,7 @@ use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::time::TimeSpec;
+use paxosctl_engine::crash_report::raised_error;
 use paxosctl_engine::plan::Load;
 use paxosctl_engine::run::TimeLimit;
 use paxosctl_engine::saved::history::micros;
@@ -139,7 +140,7 @@ impl MaelstromBackend {
             for (index, _) in nodes.filter(|(_, node)| !node.is_ready) {
                 self.clients.extend_deadlines(index, now);
             }
-            let raised = |index: usize| malformed::raised(&self.nodes[index].last_stderr());
+            let raised = |index: usize| raised_error(&self.nodes[index].last_stderr());
             let times = (now, since);
             let inbox = &mut self.inbox;
             let outgoing = self.clients.advance(times, &self.names, &raised, inbox);

@@ -11,6 +11,7 @@ use super::event::{CommandEdge, Event, mentions_protocol};
 use super::stimulus::{Injection, Stimulus};
 use crate::explore::candidate::Candidate;
 use crate::explore::kinds::is_destructive;
+use paxosctl_engine::crash_report::is_goroutine_heading;
 use paxosctl_engine::plan::{Failpoint, Plan};
 use paxosctl_engine::saved::history::Line;
 use paxosctl_engine::saved::history::output_index::{began_us, literal_text, read_index};
@@ -214,7 +215,7 @@ impl Vocabulary {
             let is_indented = |line: &str| line.starts_with('\t');
             // A stack trace, with its first line, only continues an earlier message.
             let is_trace = is_indented(line)
-                || line.starts_with("goroutine ")
+                || is_goroutine_heading(line)
                 || output.peek().is_some_and(|(_, next)| is_indented(next));
             let own = named.iter().copied().find(|text| line.contains(text));
             let text = if is_trace {

@@ -1,7 +1,8 @@
 //! Injects disk and clock faults into an external system's servers, and records their hits.
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::under_test::{Crash, NodeChange, Observation};
+use paxosctl_engine::crash_report::Crash;
+use paxosctl_engine::under_test::{NodeChange, Observation};
 use paxosctl_faults::host::{FaultHit, HostFault, HostFaultRule, HostFaults, IoFault};
 use paxosctl_hosts::internal::release_killed_threads;
 

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use paxosctl_engine::crash_report::Crash;
 use paxosctl_engine::name::server_of;
 use paxosctl_engine::saved::record::{Circumstances, ProcessCrash};
-use paxosctl_engine::under_test::{Crash, ExitStatus, Observation};
+use paxosctl_engine::under_test::{ExitStatus, Observation};
 
 use super::Lifecycle;
 use crate::backend::external::faults::Faults;

@@ -5,15 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use paxosctl_engine::crash_report::constant_words;
 use paxosctl_engine::plan::{FileActivity, Plan};
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::record::{Circumstances, Occurrence};
-use paxosctl_engine::saved::result::constant_words;
 use paxosctl_engine::system::{EventSource, PANIC_EVENT};
 use paxosctl_hosts::FileEvent;
 
 use super::file_operations::event_name;
-use super::panics;
 use super::saved_output::SavedOutput;
 use super::unflushed::UnflushedOutput;
 use crate::backend::external::journal::Journal;
@@ -210,12 +209,12 @@ fn survived_panics(
     let fatal_us =
         Vec::from_iter(exits.map(|(_, period)| micros(*period.start())..=micros(*period.end())));
     let mut groups: Vec<(String, Occurrence)> = Vec::new();
-    for offset in panics::find(output) {
+    for offset in output.panics() {
         let printed_us = output.time_us(offset);
         if fatal_us.iter().any(|period| period.contains(&printed_us)) {
             continue;
         }
-        let text = panics::describe(output, offset);
+        let text = output.describe_line(offset);
         let words = constant_words(&text);
         let index = groups.iter().position(|(known, _)| *known == words);
         if index.is_none() && groups.len() < MAX_PANICS {

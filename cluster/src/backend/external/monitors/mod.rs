@@ -7,7 +7,6 @@
 mod assertions;
 mod events;
 mod file_operations;
-mod panics;
 mod resources;
 mod saved_output;
 mod self_reports;

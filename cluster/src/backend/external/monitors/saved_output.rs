@@ -1,9 +1,11 @@
 //! Searches the saved log of a process, and dates the lines that it finds.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
 use memchr::{memchr, memmem, memrchr};
+use paxosctl_engine::crash_report::{describe_panic, find_panics};
 use paxosctl_engine::saved::history::output_index::read_index;
 
 use crate::backend::common::output_capture::{ELISION_MARK, EscapeFilter, without_escapes};
@@ -53,15 +55,20 @@ impl SavedOutput {
         memmem::find(&self.text, ELISION_MARK.as_bytes()).is_some()
     }
 
-    /// The offset of each occurrence of a text.
-    pub fn find<'a>(&'a self, text: &'a str) -> impl Iterator<Item = usize> + 'a {
-        memmem::find_iter(&self.text, text)
-    }
-
     /// The offset of each occurrence of a text after the startup.
     pub fn find_in_run<'a>(&'a self, text: &'a str) -> impl Iterator<Item = usize> + 'a {
         memmem::find_iter(&self.text[self.startup_end..], text)
             .map(|offset| self.startup_end + offset)
+    }
+
+    /// The offsets of the lines that report a panic.
+    pub fn panics(&self) -> BTreeSet<usize> {
+        find_panics(&self.text)
+    }
+
+    /// The line at an offset, followed by the message of its panic if that is in a later line.
+    pub fn describe_line(&self, offset: usize) -> String {
+        describe_panic(self.lines_from(offset))
     }
 
     /// Whether an offset is after the startup.
@@ -70,7 +77,7 @@ impl SavedOutput {
     }
 
     /// The offset of the line that contains an offset.
-    pub fn line_start(&self, offset: usize) -> usize {
+    fn line_start(&self, offset: usize) -> usize {
         memrchr(b'\n', &self.text[..offset]).map_or(0, |newline| newline + 1)
     }
 
@@ -114,7 +121,6 @@ mod tests {
             format!("{line} at {}", output.time_us(offset))
         });
         assert_eq!(Vec::from_iter(found), ["bad 2 at 20", "bad 3 at 30"]);
-        assert_eq!(output.find("bad ").count(), 3);
         assert!(!output.is_truncated());
     }
 }

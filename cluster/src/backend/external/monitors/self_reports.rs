@@ -12,7 +12,7 @@ use paxosctl_engine::system::{EventSource, NamedEvent};
 use paxosctl_text::sanitize;
 
 use super::saved_output::SavedOutput;
-use super::{Monitors, events, panics};
+use super::{Monitors, events};
 use crate::backend::external::journal::Journal;
 use crate::backend::external::nodes::Nodes;
 
@@ -96,14 +96,15 @@ fn printed(
                     .patterns
                     .iter()
                     .find_map(|text| output.find_in_run(text).next()),
-                None => panics::find(&output)
+                None => output
+                    .panics()
                     .last()
                     .copied()
                     .filter(|offset| output.is_in_run(*offset)),
             }?;
             Some((
                 server.name.clone(),
-                events::shorten(&panics::describe(&output, offset)),
+                events::shorten(&output.describe_line(offset)),
             ))
         })
     })

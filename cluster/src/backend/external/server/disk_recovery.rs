@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use paxosctl_engine::under_test::stack_trace::is_indented;
+use paxosctl_engine::crash_report::is_indented;
 use paxosctl_hosts::{FileEvent, FileOperation};
 
 use crate::clock::monotonic;

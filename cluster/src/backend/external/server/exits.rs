@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use paxosctl_engine::under_test::{CRASH_MARKERS, ExitStatus, ExpectedExit};
+use paxosctl_engine::crash_report::crash_markers;
+use paxosctl_engine::under_test::{ExitStatus, ExpectedExit};
 use paxosctl_hosts::ChildCrash;
 use serde::{Deserialize, Serialize};
 
@@ -187,7 +188,7 @@ impl Server {
         let printed = unmasked.unwrap_or_else(|| last_lines.clone());
         // The checks classify the exit by the lines in the history.
         if status.crash(&printed) != status.crash(&last_lines) {
-            let masked = mask_except(&printed.join("\n"), CRASH_MARKERS);
+            let masked = mask_except(&printed.join("\n"), &crash_markers());
             last_lines = masked.lines().map(str::to_owned).collect();
         }
         UnexpectedExit {

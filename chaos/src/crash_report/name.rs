@@ -1,7 +1,8 @@
 //! Names a crash by the excerpt of its output. A result stores only that excerpt, so saved results are named by the same rules.
 
-use crate::under_test::ExitStatus;
-use crate::under_test::stack_trace::{self, CAUSED_BY, is_python_frame, starts_stack_trace};
+use super::jvm::{self, CAUSED_BY};
+use super::line::starts_stack_trace;
+use super::{ExitStatus, python, rust};
 
 /// Words of an output line that gives the cause of a crash.
 const CRASH_WORDS: [&str; 6] = [
@@ -21,11 +22,6 @@ const DATE_WORDS: [&str; 19] = [
     "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
 ];
 
-/// The excerpt in the message of an exit. It is indented there, unlike the first line and a note.
-pub(super) fn excerpt_in(message: &str) -> Vec<&str> {
-    Vec::from_iter(message.lines().filter_map(|line| line.strip_prefix("  ")))
-}
-
 fn is_severity(cause: &str) -> bool {
     let mut severities = CRASH_WORDS.iter().chain(&ERROR_WORDS);
     severities.any(|word| cause.eq_ignore_ascii_case(word))
@@ -33,7 +29,7 @@ fn is_severity(cause: &str) -> bool {
 
 /// A stack frame may name an assertion helper, but does not say what failed. Earlier releases stored its tab escaped.
 fn is_frame(line: &str) -> bool {
-    stack_trace::is_frame(&line.replace("\\t", " ")) || is_python_frame(line)
+    jvm::is_frame(&line.replace("\\t", " ")) || python::is_frame(line)
 }
 
 fn mentions(line: &str, words: &[&str]) -> bool {
@@ -69,14 +65,14 @@ fn exception_message(output: &[&str]) -> Option<String> {
 }
 
 /// The text of a process's output that explains its exit.
-pub(super) fn fatal_message(status: &ExitStatus, output: &[&str]) -> Option<String> {
+pub(crate) fn fatal_message(status: &ExitStatus, output: &[&str]) -> Option<String> {
     if !status.is_fault()
         && let Some(message) = exception_message(output)
     {
         return Some(message);
     }
     // Python quotes a source line below each frame.
-    let is_source = |index: usize| index > 0 && is_python_frame(output[index - 1]);
+    let is_source = |index: usize| index > 0 && python::is_frame(output[index - 1]);
     let messages = (0..output.len()).filter(|&index| !is_frame(output[index]) && !is_source(index));
     let lines = || messages.clone().map(|index| output[index].trim());
     let is_error = |line: &&str| !status.is_fault() && mentions(line, &ERROR_WORDS);
@@ -87,12 +83,12 @@ pub(super) fn fatal_message(status: &ExitStatus, output: &[&str]) -> Option<Stri
 }
 
 /// The part of a process's fatal message that is the same in every run.
-pub(super) fn cause(status: &ExitStatus, output: &[&str]) -> Option<String> {
+pub(crate) fn cause(status: &ExitStatus, output: &[&str]) -> Option<String> {
     if let Some(message) = before_quoted_line(status, output) {
         return Some(format!("{} …", constant_words(message)));
     }
     let line = &fatal_message(status, output)?;
-    let cause = match line.split(' ').find(|word| word.contains(".rs:")) {
+    let cause = match line.split(' ').find(|word| rust::is_location(word)) {
         // The message of a Rust panic follows the line with its location.
         Some(location) if line.ends_with(location) => {
             let mut later = output.iter().skip_while(|other| other.trim() != line);
@@ -104,6 +100,14 @@ pub(super) fn cause(status: &ExitStatus, output: &[&str]) -> Option<String> {
     let cause = cause.trim_end();
     // A lone word such as `FATAL` tells less than the status.
     (!is_severity(cause)).then(|| cause.to_owned())
+}
+
+/// The part of a panic's description that is the same in every run. A Rust panic keeps its location, but not its thread.
+pub(crate) fn panic_cause(panic: &str) -> String {
+    match rust::split_panic(panic) {
+        Some((location, message)) => format!("{location} {}", constant_words(message)),
+        None => constant_words(panic),
+    }
 }
 
 /// The start of a fatal message that ends by quoting a line of input, with its line break. The input differs between runs.

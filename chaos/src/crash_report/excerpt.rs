@@ -2,11 +2,9 @@
 
 use paxosctl_text::sanitize;
 
-use crate::under_test::ExitStatus;
-use crate::under_test::stack_trace::{
-    CAUSED_BY, is_frame, is_indented, is_outermost_frame, is_python_frame, reports_fault,
-    starts_stack_trace,
-};
+use super::jvm::{CAUSED_BY, last_exception};
+use super::line::{is_indented, reports_fault, starts_stack_trace};
+use super::{ExitStatus, python};
 
 /// Number of a dead process's last output lines that are quoted in the violation.
 const OUTPUT_LINES: usize = 5;
@@ -14,24 +12,13 @@ const OUTPUT_LINES: usize = 5;
 const STACK_LINES: usize = 12;
 
 /// The last lines, or a stack trace from its message on, and the lines after it.
-pub(super) fn excerpt(lines: &[String], status: &ExitStatus) -> Vec<String> {
-    let shown = match python_excerpt(lines) {
+pub(crate) fn excerpt(lines: &[String], status: &ExitStatus) -> Vec<String> {
+    let shown = match python::excerpt(lines, OUTPUT_LINES) {
         Some(traceback) if !status.is_fault() => traceback,
         _ => printed_excerpt(lines),
     };
     let clean = |line: &String| sanitize(&line.replace('\t', "    "));
     shown.iter().map(clean).collect()
-}
-
-/// The message of the exception whose stack reaches into the lines from `tail` on. A program that catches an exception prints it
-/// without a prefix that would identify it.
-fn last_exception(lines: &[String], tail: usize) -> Option<usize> {
-    let frame = lines
-        .iter()
-        .rposition(|line| is_frame(line))
-        .filter(|frame| *frame >= tail)?;
-    let is_message = |line: &String| !is_indented(line) && !line.starts_with(CAUSED_BY);
-    lines[..frame].iter().rposition(is_message)
 }
 
 /// The excerpt for runtimes that print a message before its stack.
@@ -59,73 +46,6 @@ fn printed_excerpt(lines: &[String]) -> Vec<String> {
         shown.splice(omitted, ["…"].into_iter().chain(root_cause));
     }
     shown.into_iter().map(str::to_owned).collect()
-}
-
-/// The indices of the lines of a Python traceback.
-#[derive(Clone, Copy)]
-struct Traceback {
-    heading: usize,
-    innermost_frame: usize,
-    exception: usize,
-}
-
-impl Traceback {
-    fn last(lines: &[&str]) -> Option<Traceback> {
-        let is_call = |line: &&str| is_python_frame(line) && line.contains(", in ");
-        let frame = lines.iter().rposition(is_call)?;
-        let is_at_margin = |line: &&str| !is_indented(line);
-        Some(Traceback {
-            heading: lines[..frame].iter().rposition(is_at_margin).unwrap_or(0),
-            innermost_frame: frame,
-            exception: frame + lines[frame..].iter().position(is_at_margin)?,
-        })
-    }
-
-    /// The traceback of the exception that caused this one, or whose handler raised it.
-    fn cause(&self, lines: &[&str]) -> Option<Traceback> {
-        let earlier = Traceback::last(&lines[..self.heading])?;
-        let mut between = lines[earlier.exception..self.heading].iter();
-        between
-            .any(|line| line.contains(" above exception"))
-            .then_some(earlier)
-    }
-
-    /// The exception, its innermost frame and that frame's source line.
-    fn summary(&self, lines: &[&str], prefix: &str) -> Vec<String> {
-        let frame = lines[self.innermost_frame..self.exception].iter().take(2);
-        let mut shown = vec![format!("{prefix}{}", lines[self.exception])];
-        shown.extend(frame.map(|line| (*line).to_owned()));
-        shown
-    }
-}
-
-/// A line without the box that Python draws around the tracebacks of an exception group; `None` for the top or bottom of the box.
-fn unboxed(line: &str) -> Option<&str> {
-    match line.strip_prefix(' ').map(str::trim_start) {
-        Some(text) if text.starts_with("+-") => None,
-        Some(text) => text.strip_prefix("| ").or(Some(line)),
-        None => Some(line),
-    }
-}
-
-/// The last Python traceback in the order of the JVM, and the lines after it. It must be among the last lines, unless it has unwound
-/// the whole program.
-fn python_excerpt(lines: &[String]) -> Option<Vec<String>> {
-    let lines = Vec::from_iter(lines.iter().filter_map(|line| unboxed(line)));
-    let last = Traceback::last(&lines)?;
-    let later = &lines[last.exception + 1..];
-    if later.len() >= OUTPUT_LINES && !is_outermost_frame(lines[last.heading + 1]) {
-        return None;
-    }
-    let mut shown = last.summary(&lines, "");
-    let causes = std::iter::successors(last.cause(&lines), |effect| effect.cause(&lines));
-    if let Some(root) = causes.last() {
-        shown.extend(root.summary(&lines, CAUSED_BY));
-    }
-    let omitted = later.len().saturating_sub(OUTPUT_LINES);
-    shown.extend((omitted > 0).then(|| "…".to_owned()));
-    shown.extend(later[omitted..].iter().map(|line| (*line).to_owned()));
-    Some(shown)
 }
 
 #[cfg(test)]

@@ -1,22 +1,7 @@
-//! The way in which a process ended.
+//! Decides from a process's exit status and its last output whether it has crashed.
 
-use super::ExpectedExit;
-use super::stack_trace::{is_indented, is_outermost_frame, reports_fault};
-
-/// The exit status of a process. Histories store it as its text, such as `exit 0` or `signal 9`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ExitStatus {
-    Code(i32),
-    Signal(i32),
-    /// The command was killed at its deadline.
-    TimedOut,
-    /// The command exited with 0 and left a daemon, which has ended.
-    DaemonGone,
-    /// A graceful stop has not finished yet.
-    Stopping,
-    /// Any other status, as a message.
-    Other(String),
-}
+use super::line::{FAULT_NAMES, reports_fault};
+use super::{ExitStatus, go, jvm, other_runtimes, python, rust};
 
 /// An exit that no program intends as an orderly one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,100 +14,56 @@ pub enum Crash {
     Unclear,
 }
 
-/// SIGILL, SIGBUS, SIGFPE, SIGSEGV and SIGSYS.
-const FAULT_SIGNALS: [i32; 5] = [4, 7, 8, 11, 31];
-/// SIGTRAP and SIGABRT.
-const ABORT_SIGNALS: [i32; 2] = [5, 6];
-
-/// The texts by which [`ExitStatus::crash`] recognizes a crash. Masking must leave them intact.
-#[rustfmt::skip]
-pub const CRASH_MARKERS: &[&str] = &[
-    "panic: ", "fatal error: ", "goroutine ", " panicked at ", "panicked", "JoinError::Panic", "note: ",
-    "stack backtrace:", "Traceback (most recent call last):", "in <module>", "in _run_module_as_main",
-    "Exception in thread \"main\"", "Unhandled exception. ", "Node.js v", "[signal ", "SIGSEGV", "SIGBUS", "SIGILL",
-    "SIGFPE", "==ERROR: AddressSanitizer", "panic(", "runtime/debug.Stack(", "[recovered",
-];
-
 /// The lines that a process may print between a fatal error and its exit, besides indented ones.
 const MAX_LAST_LINES: usize = 4;
 
-/// Whether a process that failed was ended by a panic or an uncaught exception. A program may also log one and go on.
-fn shows_panic(status: &ExitStatus, output: &[String], max_last_lines: usize) -> bool {
-    let is_fatal = |(index, line): (usize, &String)| {
-        let rest = &output[index + 1..];
-        let last_lines = rest
-            .iter()
-            .filter(|line| {
-                !is_indented(line) && !line.starts_with("note: ") && *line != "stack backtrace:"
-            })
-            .count();
-        if line.starts_with("panic: ") || line.starts_with("fatal error: ") {
-            *status == ExitStatus::Code(2) || rest.iter().any(|it| it.starts_with("goroutine "))
-        } else if line.contains(" panicked at ") {
-            *status == ExitStatus::Code(101)
-                || last_lines <= 1
-                || rest
-                    .last()
-                    .is_some_and(|it| it.contains("panicked") || it.contains("JoinError::Panic"))
-        } else if line.ends_with("Traceback (most recent call last):") {
-            rest.first().is_some_and(|frame| is_outermost_frame(frame))
-                && last_lines <= max_last_lines
-        } else {
-            line.starts_with("Exception in thread \"main\"")
-                || line.starts_with("Unhandled exception. ")
-                || (line.starts_with("Node.js v") && rest.is_empty())
-        }
-    };
-    output.iter().enumerate().any(is_fatal)
+/// The texts by which [`ExitStatus::crash`] recognizes a crash. Masking must leave them intact.
+pub fn crash_markers() -> Vec<&'static str> {
+    let markers = [
+        go::CRASH_MARKERS,
+        rust::CRASH_MARKERS,
+        python::CRASH_MARKERS,
+        jvm::CRASH_MARKERS,
+        other_runtimes::CRASH_MARKERS,
+        &FAULT_NAMES,
+    ];
+    markers.concat()
 }
 
-/// Whether a Go program died, although its wrapper script may have exited with 0. The stack that a program prints after it has
-/// recovered has a frame `panic(…)`. The runtime's own report has one only if it also says `[recovered]`.
-fn shows_fatal_go_panic(output: &[String]) -> bool {
-    let is_start = |line: &String| line.starts_with("panic: ") || line.starts_with("fatal error: ");
-    output.iter().position(is_start).is_some_and(|start| {
-        let has = |text| output[start..].iter().any(|line| line.starts_with(text));
-        let is_handled = has("panic(") || has("runtime/debug.Stack(");
-        has("goroutine ") && (!is_handled || output[start].contains("[recovered"))
+/// Whether a process that failed was ended by a panic or an uncaught exception. A program may also log one and go on.
+fn shows_panic(status: &ExitStatus, output: &[String], max_last_lines: usize) -> bool {
+    output.iter().enumerate().any(|(index, line)| {
+        let rest = &output[index + 1..];
+        if go::starts_report(line) {
+            go::is_fatal(status, rest)
+        } else if rust::starts_report(line) {
+            rust::is_fatal(status, rest)
+        } else if python::ends_with_heading(line) {
+            python::is_fatal(rest, max_last_lines)
+        } else {
+            jvm::is_fatal(line) || other_runtimes::is_fatal(line, rest)
+        }
     })
 }
 
 impl ExitStatus {
-    /// The signal that ended the process, or the child of a shell.
-    pub(crate) fn signal(&self) -> Option<i32> {
-        match *self {
-            ExitStatus::Code(code @ 129..=159) => Some(code - 128),
-            ExitStatus::Signal(signal) => Some(signal),
-            _ => None,
-        }
-    }
-
-    /// Whether the kernel ended the process for an invalid operation. No exception and no ordinary error explains such an exit.
-    pub(crate) fn is_fault(&self) -> bool {
-        self.signal()
-            .is_some_and(|signal| FAULT_SIGNALS.contains(&signal))
-    }
-
     /// The kind of crash that this status and the process's last output show, if any.
     pub fn crash(&self, output: &[String]) -> Option<Crash> {
-        if *self == ExitStatus::Code(0) && !shows_fatal_go_panic(output) {
+        if *self == ExitStatus::Code(0) && !go::has_died(output) {
             return None;
         }
         if self.is_fault() || output.iter().any(|line| reports_fault(line)) {
             return Some(Crash::Fault);
         }
-        let signal = self.signal().unwrap_or(0);
-        (ABORT_SIGNALS.contains(&signal) || shows_panic(self, output, 1))
+        (self.is_abort() || shows_panic(self, output, 1))
             .then_some(Crash::Abort)
             .or_else(|| shows_panic(self, output, MAX_LAST_LINES).then_some(Crash::Unclear))
     }
 
     /// Whether a process that was asked to stop has crashed, given its output since then. It has not if it died of the request.
     pub fn is_shutdown_crash(&self, output: &[String]) -> bool {
-        let is_interrupted = self.signal().is_some()
-            || output
-                .iter()
-                .any(|line| line.starts_with("KeyboardInterrupt"));
+        let is_interrupted =
+            self.signal().is_some() || output.iter().any(|line| python::is_interruption(line));
         match self.crash(output) {
             Some(Crash::Fault) => true,
             Some(Crash::Abort) => !is_interrupted || self.crash(&[]).is_some(),
@@ -137,19 +78,6 @@ impl ExitStatus {
             self.crash(output) != Some(Crash::Fault)
                 && (self.is_success() || !shows_panic(self, &output[line + 1..], 1))
         })
-    }
-
-    pub fn is_success(&self) -> bool {
-        matches!(self, ExitStatus::Code(0) | ExitStatus::DaemonGone)
-    }
-
-    /// Whether the status fits the kind of exit that was requested.
-    pub fn is_expected(&self, expected: ExpectedExit) -> bool {
-        match expected {
-            ExpectedExit::Asked => true,
-            ExpectedExit::InOrder => *self == ExitStatus::Code(0),
-            ExpectedExit::Unasked => false,
-        }
     }
 }
 
