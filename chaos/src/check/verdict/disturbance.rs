@@ -11,6 +11,7 @@ pub(crate) struct Disturbance<'a> {
     explain: Explanation<'a>,
     began_us: Option<u64>,
     spares_expected: bool,
+    spares_accompanied: bool,
 }
 
 impl<'a> Disturbance<'a> {
@@ -25,6 +26,7 @@ impl<'a> Disturbance<'a> {
             explain: Box::new(explain),
             began_us: None,
             spares_expected: false,
+            spares_accompanied: false,
         }
     }
 
@@ -44,6 +46,14 @@ impl<'a> Disturbance<'a> {
         }
     }
 
+    /// Spares a violation if that of another check stands too, and so decides the run.
+    pub fn sparing_accompanied(self) -> Disturbance<'a> {
+        Disturbance {
+            spares_accompanied: true,
+            ..self
+        }
+    }
+
     fn excuse(&self, check: &CheckResult, expect: &Expect) -> Option<(ReasonCode, String)> {
         let is_earlier = (self.began_us).is_some_and(|at_us| check.observed_us() <= at_us);
         if is_earlier || (self.spares_expected && expect.accepts(&check.property)) {
@@ -55,8 +65,29 @@ impl<'a> Disturbance<'a> {
 
 /// Makes each violated check inconclusive that a disturbance explains. Of several, the first in the table of reasons is reported.
 pub(super) fn withdraw(checks: &mut [CheckResult], disturbances: &[Disturbance], expect: &Expect) {
+    withdraw_for(
+        checks,
+        disturbances
+            .iter()
+            .filter(|cause| !cause.spares_accompanied),
+        expect,
+    );
+    if checks.iter().filter(|check| check.is_violated()).count() == 1 {
+        withdraw_for(
+            checks,
+            disturbances.iter().filter(|cause| cause.spares_accompanied),
+            expect,
+        );
+    }
+}
+
+fn withdraw_for<'a, 'b: 'a>(
+    checks: &mut [CheckResult],
+    disturbances: impl Iterator<Item = &'a Disturbance<'b>> + Clone,
+    expect: &Expect,
+) {
     for check in checks.iter_mut().filter(|check| check.is_violated()) {
-        let excuses = (disturbances.iter()).filter_map(|cause| cause.excuse(check, expect));
+        let excuses = (disturbances.clone()).filter_map(|cause| cause.excuse(check, expect));
         if let Some((reason, text)) = excuses.min() {
             check.withdraw(reason, &text);
         }

@@ -78,7 +78,8 @@ pub(super) fn disturbance(storage: &Condition) -> Option<Disturbance<'static>> {
     let explain = |check: &CheckResult| {
         (check.id() == CheckId::PowerCuts).then(|| UNREAL_CRASH_STATES.to_owned())
     };
-    (!storage.gaps.is_empty()).then(|| Disturbance::new(ReasonCode::DataOutsideDisk, explain))
+    (!storage.gaps.is_empty())
+        .then(|| Disturbance::new(ReasonCode::DataOutsideDisk, explain).sparing_accompanied())
 }
 
 /// Adds to the rows of the faults, one for each firing, what happened outside the disks.
