@@ -151,6 +151,47 @@ fn state_machines_do_no_io() {
     );
 }
 
+/// The places that may name a variant of `Model`, which is one workload.
+const MAY_NAME_A_WORKLOAD: [&str; 16] = [
+    // The declarations, checkers and clients, and the reference store.
+    "chaos/src/workload/",
+    "chaos/judge/",
+    "chaos/src/external/check/imported.rs",
+    "cluster/src/clients/",
+    "chaos/src/system/protocols.rs",
+    "chaos/src/bench/store.rs",
+    // The workloads of other tools.
+    "chaos/src/external/import.rs",
+    "chaos/src/system/maelstrom.rs",
+    "cluster/src/cli/check.rs",
+    "cluster/src/commands/check_history/",
+    // The workloads that a description implies, and the report of a search of only commands.
+    "chaos/src/plan/description/command_client.rs",
+    "chaos/src/plan/description/test_commands.rs",
+    "chaos/search/src/report/coverage.rs",
+    // These name the variants of the judge's `txn::Model`.
+    "chaos/src/bench/transactions.rs",
+    "chaos/src/external/check/transactions.rs",
+    "cluster/src/commands/bench/harness.rs",
+];
+
+#[apply(fast!)]
+fn workloads_are_known_by_their_declarations() {
+    let mut found = Vec::new();
+    for (path, text) in ["chaos", "cluster"].into_iter().flat_map(without_tests) {
+        if MAY_NAME_A_WORKLOAD.iter().any(|own| path.starts_with(own)) {
+            continue;
+        }
+        for (at, prefix) in text.match_indices("Model::") {
+            let rest = &text.as_bytes()[at + prefix.len()..];
+            if matches!(rest, [b'A'..=b'Z', b'a'..=b'z', ..] | [b'*' | b'{', ..]) {
+                found.push(format!("{path}:{}", text[..at].lines().count()));
+            }
+        }
+    }
+    assert_none(&found, "read a property of `model.spec()` instead");
+}
+
 /// The generic harness imports shared types from their own crates, not through the chat's.
 #[apply(fast!)]
 fn shared_types_are_not_imported_through_the_chat() {

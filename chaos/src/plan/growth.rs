@@ -36,10 +36,6 @@ impl Resource {
         }
     }
 
-    pub(crate) fn check_name(self) -> &'static str {
-        self.check().name()
-    }
-
     /// The check of this resource's limit.
     pub(crate) fn check(self) -> CheckId {
         match self {

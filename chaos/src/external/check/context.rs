@@ -86,7 +86,7 @@ impl<'a> Context<'a> {
     pub(super) fn omitted(&self, check: CheckId) -> Option<CheckResult> {
         self.plan
             .expect
-            .omits(check.name())
+            .omits(check)
             .then(|| check::Findings::new(self, check).skipped("the plan expects other violations"))
     }
 
@@ -289,7 +289,7 @@ impl Claim {
         let claim = Claim::for_plan(plan);
         match claim {
             Claim::Linearizable if plan.workload.spec().session == SessionState::Watches => {
-                plan.expect.omits(CheckId::Linearizable.name())
+                plan.expect.omits(CheckId::Linearizable)
             }
             Claim::Linearizable => plan.workload.spec().checks.allows_stale_reads,
             Claim::Isolation(_) => !claim.forbids_stale_transactions(),

@@ -34,7 +34,7 @@ impl Sample {
         Sample {
             from_us,
             operations: operations().count() as u64,
-            errors: operations().filter(|it| is_error(context, it)).count() as u64,
+            errors: operations().filter(|it| is_error(it)).count() as u64,
         }
     }
 

@@ -98,7 +98,7 @@ pub(super) fn unwritten_key(context: &Context, mut faults_us: Vec<(u64, u64)>) -
     let starting = context.connectivity.lifetimes.starting.values().flatten();
     faults_us.extend(starting.map(|span| (span.from_us, span.to_us)));
     let errors = outside_faults(context, faults_us)
-        .filter(|it| !it.function.is_read_only() && !it.key.is_null() && is_error(context, it));
+        .filter(|it| !it.function.is_read_only() && !it.key.is_null() && is_error(it));
     let errors = Vec::from_iter(errors);
     // A load retires keys, so a key may have been in use only while its shard recovered from a fault.
     let last_error_us = errors.last()?.called_us;
@@ -140,14 +140,14 @@ pub(super) fn found_nothing(context: &Context, operation: &Operation) -> bool {
 }
 
 /// [`failure::is_error`], for an operation of the history.
-pub(super) fn is_error(_context: &Context, operation: &Operation) -> bool {
+pub(super) fn is_error(operation: &Operation) -> bool {
     failure::is_error(operation.function, operation.outcome, operation.failure)
 }
 
 impl Context<'_> {
     /// Whether an operation failed as the workload intends, such as a `cas` that found another value.
     pub(crate) fn is_refusal(&self, operation: &Operation) -> bool {
-        operation.outcome == Outcome::Fail && !is_error(self, operation)
+        operation.outcome == Outcome::Fail && !is_error(operation)
     }
 }
 

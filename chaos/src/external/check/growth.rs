@@ -15,7 +15,7 @@ use crate::check::Findings;
 use crate::plan::{Plan, Resource};
 use crate::saved::history::micros;
 use crate::saved::record::{EDGE_SAMPLES, Sample};
-use crate::saved::result::{CheckId, CheckResult, ReasonCode};
+use crate::saved::result::{CheckResult, ReasonCode};
 
 /// The default warm-up lasts this long beyond the start of the traffic, so that the baseline includes the clients' connections.
 const WARM_UP_UNDER_TRAFFIC: Duration = Duration::from_secs(1);
@@ -42,7 +42,7 @@ pub(super) fn checks(context: &Context) -> Vec<CheckResult> {
 }
 
 fn check(context: &Context, resource: Resource, limit: u64) -> CheckResult {
-    let mut findings = Findings::new(context, CheckId::named(resource.check_name()));
+    let mut findings = Findings::new(context, resource.check());
     let show = |amount| format_amount(resource, amount);
     let (mut measured, mut largest) = (0, 0);
     let servers = context.history.header.servers.iter();

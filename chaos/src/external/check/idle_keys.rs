@@ -26,7 +26,7 @@ pub(super) fn find<'a>(context: &Context<'a>) -> Vec<IdleKey<'a>> {
     }
     let keys = by_key.into_iter().map(|(key, operations)| {
         let (mut served, mut unserved) = match spec.session {
-            SessionState::Lock => of_lock(context, &operations),
+            SessionState::Lock => of_lock(&operations),
             _ => of_queue(&operations),
         };
         served.retain(|operation| !context.workload.is_final(operation));
@@ -44,14 +44,14 @@ pub(super) fn find<'a>(context: &Context<'a>) -> Vec<IdleKey<'a>> {
 type Requests<'a> = (Vec<&'a Operation>, Vec<&'a Operation>);
 
 /// A lock is free from its holder's successful release until the next request that is not known to have failed.
-fn of_lock<'a>(context: &Context, operations: &[&'a Operation]) -> Requests<'a> {
+fn of_lock<'a>(operations: &[&'a Operation]) -> Requests<'a> {
     let (mut served, mut refused) = (Vec::<&Operation>::new(), Vec::<&Operation>::new());
     let (mut holders, mut free_us) = (BTreeMap::new(), u64::MAX);
     for &operation in operations {
         match (operation.function, operation.outcome) {
             (OpKind::Acquire, Outcome::Fail) => {
                 let is_free = holders.is_empty() && operation.called_us >= free_us;
-                refused.extend((is_free && !is_error(context, operation)).then_some(operation));
+                refused.extend((is_free && !is_error(operation)).then_some(operation));
             }
             (OpKind::Acquire, outcome) => {
                 while refused

@@ -63,7 +63,7 @@ pub(super) fn evidence(context: &Context, limit: Limit, exempt: &[(u64, u64)]) -
     if context.is_sharded() || context.plan.workload.spec().runs_commands {
         scopes.extend(collector.keys());
     }
-    if !context.plan.expect.omits(limit.check().name()) {
+    if !context.plan.expect.omits(limit.check()) {
         scopes.extend(collector.idle_keys());
     }
     if limit.is_for_recoveries {
@@ -152,7 +152,7 @@ impl Collector<'_> {
             _ if self.is_measured(operation) && operation.called_us < self.refusable_from_us => {
                 true
             }
-            _ => error_rate::is_error(self.context, operation),
+            _ => error_rate::is_error(operation),
         }
     }
 
@@ -183,7 +183,7 @@ impl Collector<'_> {
             to_us: at_us + 1,
         };
         required_until_us(call, &self.routes.exemptions(operation).certain)?;
-        let is_error = !is_failed_cas(operation) || error_rate::is_error(self.context, operation);
+        let is_error = !is_failed_cas(operation) || error_rate::is_error(operation);
         is_error.then(|| Wait {
             called_us: at_us,
             ended_us: at_us,
@@ -297,7 +297,7 @@ impl Collector<'_> {
             }
             let is_unserved = match operation.is_ok() {
                 true => to_us > from_us + self.limit.length_us,
-                false => error_rate::is_error(self.context, operation),
+                false => error_rate::is_error(operation),
             };
             if is_unserved
                 && self.is_symptom(operation)
@@ -354,8 +354,7 @@ impl Collector<'_> {
             .filter_map(|((key, is_write), operations)| {
                 // A transaction may have been aborted because of another key.
                 let symptoms = operations.iter().filter(|it| {
-                    self.is_symptom(it)
-                        && (it.function != OpKind::Txn || error_rate::is_error(context, it))
+                    self.is_symptom(it) && (it.function != OpKind::Txn || error_rate::is_error(it))
                 });
                 let last_probe = operations
                     .iter()

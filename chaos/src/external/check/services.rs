@@ -273,7 +273,7 @@ fn stranded_in_traffic(context: &Context) -> Vec<Failure> {
         let (earlier, later) = operations.split_at(operations.partition_point(|it| it.called_us < recovered_us));
         let period_us = (later.first()?.called_us, later.last()?.returned_us.min(context.history.end_us));
         let length_us = period_us.1.saturating_sub(period_us.0);
-        let is_stranded = earlier.iter().any(|it| it.is_ok()) && later.iter().all(|it| is_error(context, it));
+        let is_stranded = earlier.iter().any(|it| it.is_ok()) && later.iter().all(|it| is_error(it));
         (is_stranded && length_us > limit_us).then(|| Failure {
             message: sanitize(&format!(
                 "{client} did not reach {server} at its new address in the {} after its recovery, although a new client process did; the limit is {}",

@@ -77,7 +77,7 @@ fn last_failures<'a>(context: &Context<'a>) -> Vec<&'a Operation> {
         let to_us = write.returned_us.min(context.history.end_us);
         let request = (context.history).open_request(write, to_us.max(write.called_us + 1));
         // A healthy bank refuses some transfers, but not all.
-        (write.function == OpKind::Transfer || error_rate::is_error(context, write))
+        (write.function == OpKind::Transfer || error_rate::is_error(write))
             && context.gaps.required_ack(&request)
     });
     failures.collect()
