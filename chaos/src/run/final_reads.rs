@@ -12,21 +12,18 @@
 
 use std::time::Duration;
 
+use super::closing::SILENCE_TIMEOUTS;
 use super::{Progress, QUIET_PERIOD, Run, RunAbort, TimeLimit};
+use crate::check::spec::CheckId;
 use crate::fault::SystemClass;
 use crate::saved::history::{Line, Phase, micros};
 use crate::system::Claim;
 use crate::under_test::Op;
-use crate::workload::Model;
 
 /// Time limit of one round, not counting the startup of clients.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Servers are read in turn, so a round that has begun to get answers has [`ROUND_TIMEOUT`] per this many servers.
 const SERVERS_PER_TIMEOUT: u32 = 10;
-
-/// Time that a backend gives a silent server to answer the final reads: on the first attempt, and on the second.
-const FIRST_TRY: Duration = Duration::from_secs(2);
-const SECOND_TRY: Duration = Duration::from_secs(6);
 
 /// Bounds of the pause between two rounds, which grows with the time already waited.
 const MIN_PAUSE: Duration = Duration::from_millis(100);
@@ -118,8 +115,9 @@ impl Run<'_> {
             };
             stable = Some((lag.digest, since));
             // Replicas that differ may still exchange their writes.
-            let is_expected =
-                |check: &&str| self.plan.expect.accepts(check) && *check != "agreement";
+            let is_expected = |check: &&str| {
+                self.plan.expect.accepts(check) && *check != CheckId::Agreement.name()
+            };
             if is_last
                 || (lag.checks.iter().all(is_expected) && begun >= since + EXPECTED_STABLE_FOR)
             {
@@ -180,21 +178,19 @@ impl Run<'_> {
         if !self.plan.system.classes().contains(&SystemClass::InHosts) {
             return ROUND_TIMEOUT;
         }
-        let one_try_each = FIRST_TRY * u32::from(self.plan.cluster.servers);
+        let [first_try, second_try] = SILENCE_TIMEOUTS;
+        let one_try_each = first_try * u32::from(self.plan.cluster.servers);
         let timeout = match self.tracker.level() {
             // The system has had all of `settle` to become ready, and violates `settled` whatever it answers.
             None if !self.has_crashed_minority() => one_try_each,
             // A weak readiness probe passes before the system has recovered, and survivors of a crash were not awaited.
-            _ => (one_try_each + SECOND_TRY).max(self.plan.settle.saturating_mul(3)),
+            _ => (one_try_each + second_try).max(self.plan.settle.saturating_mul(3)),
         };
         timeout.min(ROUND_TIMEOUT.max(self.plan.settle))
     }
 
     /// Writes a call or response to the history, or buffers it until its round is known to be the last.
     pub(super) fn write_operation(&mut self, line: Line) {
-        if self.plan.workload == Model::Watch {
-            self.watch_targets.observe(&line);
-        }
         let in_round = match (&mut self.convergence, &line) {
             (Some(convergence), Line::Call(call)) => convergence.record_call(call),
             (Some(convergence), Line::Return(response)) => convergence.record_return(response),

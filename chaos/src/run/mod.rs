@@ -10,13 +10,13 @@
 
 mod assertion_matches;
 mod client_delays;
-mod closing;
+pub mod closing;
+mod closing_stages;
 mod commands;
 mod convergence;
 mod crashes;
 mod digests;
 mod faults;
-mod final_polls;
 mod final_reads;
 mod leader_doubt;
 mod probe;
@@ -41,7 +41,7 @@ use crate::saved::record::{Circumstances, Digests, StepDelay};
 use crate::saved::result::RunResult;
 use crate::schedule;
 use crate::under_test::{
-    Backend, BackendError, ClosingStep, CommandStage, Delivery, ExecutionMode, Observation, Op,
+    Backend, BackendError, ClosingStage, CommandStage, Delivery, ExecutionMode, Observation, Op,
 };
 use client_delays::ScriptProgress;
 use convergence::Convergence;
@@ -111,7 +111,6 @@ pub fn run(
         faults: ActiveFaults::default(),
         operations: OperatorState::default(),
         digests: None,
-        watch_targets: Default::default(),
         convergence: Convergence::new(plan),
         crashes: Crashes::default(),
         round: Vec::new(),
@@ -186,7 +185,6 @@ struct Run<'a> {
     faults: ActiveFaults,
     operations: OperatorState,
     digests: Option<Digests>,
-    watch_targets: final_polls::WatchTargets,
     crashes: Crashes,
     /// `None` if the final reads are never repeated.
     convergence: Option<Convergence>,
@@ -299,7 +297,7 @@ impl Run<'_> {
         limit.from = limit.from.max(self.await_probe()?);
         self.advance_commands(CommandStage::Recovery)?;
         self.advance_commands(CommandStage::Stop)?;
-        self.close(ClosingStep::Consumers, limit)?;
+        self.close(ClosingStage::Deliveries, limit)?;
         let undrained = self.compare_undrained_digests(limit)?;
         self.final_reads(limit)?;
         self.digests = self.compare_final_digests(limit, undrained)?;

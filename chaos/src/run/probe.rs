@@ -1,13 +1,13 @@
 //! The run loop's part in measuring availability: the chat's probe, and the end of the probe.
 //!
-//! The backend of an external system runs its probe by itself, because the first roll call precedes the run.
+//! The backend of an external system runs its probe by itself, with `closing`, because the first roll call precedes the run.
 
 use std::time::Duration;
 
-use super::{Run, RunAbort, SHORT_TICK};
+use super::{Run, RunAbort};
 use crate::plan::{Load, probe};
 use crate::schedule;
-use crate::under_test::Op;
+use crate::under_test::{ClosingStage, Op};
 
 /// The chat's probe is stopped long before this.
 const CHAT_PROBE_LENGTH: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -44,9 +44,7 @@ impl Run<'_> {
 
     /// Lets the probe end with its next acknowledgement, now that all faults are healed. The chat cannot converge before that.
     pub(super) fn release_probe(&mut self) -> Result<(), RunAbort> {
-        if let Some(clients) = self.backend.clients() {
-            clients.release_probe();
-        }
+        self.poll_closing(ClosingStage::Probe, false);
         let Some(name) = self.chat_probe() else {
             return Ok(());
         };
@@ -59,16 +57,5 @@ impl Run<'_> {
         }
         self.backend.submit(Op::EndLoad { name });
         Ok(())
-    }
-
-    /// Waits for the end of an external system's probe, and returns its time.
-    pub(super) fn await_probe(&mut self) -> Result<Duration, RunAbort> {
-        while let Some(clients) = self.backend.clients() {
-            if let Some(ended) = clients.release_probe() {
-                return Ok(ended);
-            }
-            self.wait(self.backend.now() + SHORT_TICK)?;
-        }
-        Ok(Duration::ZERO)
     }
 }

@@ -2,23 +2,31 @@
 
 use std::time::Duration;
 
-use crate::workload::watch::LastAcks;
-
-/// A step of the closing phase: the retries of one kind of service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ClosingStep {
-    Consumers,
-    /// Keys and locks.
-    Keys,
-    /// The roll call.
-    Servers,
-    /// Client processes.
-    Clients,
-    ErrorRates,
+/// A stage of the closing phase, in the order of a run. `run::closing` describes their steps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ClosingStage {
+    /// The first roll call. The backend performs it before the run.
+    Startup,
+    /// The probe ends with the next write that succeeds.
+    Probe,
+    /// The retries of queues and partitions, before the final reads.
+    Deliveries,
+    /// The final polls of the `watch` workload.
+    Watches,
+    /// The last roll call, and the retries of keys, locks and clients.
+    Services,
     /// The wait for the client processes that were replaced.
     StuckClients,
     /// Kills the first member of a cluster that has grown, and asks the others.
     Takeover,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StageStatus {
+    /// The stage goes on. The text completes "waiting for …".
+    Awaits(&'static str),
+    /// The last step so far ended at this time of the run.
+    Over { at: Duration },
 }
 
 /// A stage of a description's own commands after the faults.
@@ -38,15 +46,8 @@ pub trait ClientBackend {
     /// The longest time that a client process has taken to become ready.
     fn client_startup(&self) -> Duration;
 
-    /// Advances the final polls of the `watch` workload, and returns whether some stream still needs one. `is_late` says
-    /// whether their time limit has passed.
-    fn poll_watches(&mut self, acks: &LastAcks, is_late: bool) -> bool;
-
-    /// Lets the backend's own probe end with the next write that succeeds. Returns the time at which it ended, once it has.
-    fn release_probe(&mut self) -> Option<Duration>;
-
-    /// Advances a step of the closing phase, and returns whether it goes on. `is_late` says whether its time limit has passed.
-    fn poll_closing(&mut self, step: ClosingStep, is_late: bool) -> bool;
+    /// Begins or continues a stage of the closing phase. `is_late` says whether its time limit has passed.
+    fn poll_closing(&mut self, stage: ClosingStage, is_late: bool) -> StageStatus;
 
     /// Advances a stage of the description's commands, and returns what it still waits for. `is_late` says whether its time limit has passed.
     fn poll_test_commands(&mut self, _stage: CommandStage, _is_late: bool) -> Option<String> {

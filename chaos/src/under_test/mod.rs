@@ -31,7 +31,7 @@ use crate::fault::FilePattern;
 use crate::plan::Load;
 use crate::saved::record::{Circumstances, CpuWait};
 use crate::workload::Operation;
-pub use clients::{ClientBackend, ClosingStep, CommandStage};
+pub use clients::{ClientBackend, ClosingStage, CommandStage, StageStatus};
 pub use clock::{clock_offset, describe_clock_change};
 pub use damage::{ServerDisks, format_file_list, why_no_roll_back};
 pub use expected_exit::ExpectedExit;

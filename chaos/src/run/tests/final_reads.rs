@@ -6,8 +6,8 @@ use super::*;
 use crate::external;
 use crate::saved::history::HistoryWriter;
 use crate::saved::result::Outcome as Judged;
+use crate::under_test::StageStatus;
 use crate::under_test::{ClientBackend, Delivery, Readiness};
-use crate::workload::watch::LastAcks;
 use crate::workload::{Call, OpKind, Operation, Outcome, Return};
 
 const SERVERS: [&str; 3] = ["s1", "s2", "s3"];
@@ -107,16 +107,8 @@ impl<F> ClientBackend for ScriptedStore<F> {
         None
     }
 
-    fn poll_watches(&mut self, _: &LastAcks, _: bool) -> bool {
-        false
-    }
-
-    fn release_probe(&mut self) -> Option<Duration> {
-        Some(Duration::ZERO)
-    }
-
-    fn poll_closing(&mut self, _: crate::under_test::ClosingStep, _: bool) -> bool {
-        false
+    fn poll_closing(&mut self, _: ClosingStage, _: bool) -> StageStatus {
+        StageStatus::Over { at: Duration::ZERO }
     }
 
     fn watches_exits(&self, _: Duration, _: Duration) -> bool {

@@ -1,16 +1,15 @@
-//! Sources of a client's operations: the plan's single operations, a generated load, or the final reads.
+//! Sources of a client's operations: the plan's single operations, or a generated load.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use paxosctl_engine::plan::{Load, Plan, Traffic, TrafficAction};
 use paxosctl_engine::system::Description;
-use paxosctl_engine::workload::watch::{FinalPolls, WatchGenerator};
+use paxosctl_engine::workload::watch::WatchGenerator;
 use paxosctl_engine::workload::{
     FailureClass, KafkaGenerator, Model, ModelExt, OpGenerator, OpKind, OpMix, Operation, Outcome,
     SessionState, SharedKeys,
 };
-use paxosctl_judge::workloads::kafka;
 use paxosctl_node::client::{Pace, Pacer};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
@@ -103,10 +102,6 @@ pub enum OpSource {
     /// Single operations with their IDs, in order.
     Single(VecDeque<(u64, Operation)>),
     Load(Box<RunningLoad>),
-    /// The final reads.
-    FinalReads(PendingReads),
-    /// The backend invokes these itself, because they depend on the membership.
-    FinalPolls(Box<FinalPolls>),
 }
 
 impl Default for OpSource {
@@ -258,8 +253,6 @@ impl OpSource {
                 let (id, operation) = waiting.pop_front()?;
                 Some((0, Some(id), operation))
             }
-            OpSource::FinalPolls(_) => None,
-            OpSource::FinalReads(left) => Some((0, None, left.next(now)?)),
             OpSource::Load(load) => {
                 while let Some(session) = load.turns.next(now, &mut load.rng) {
                     load.add_turn(session);
@@ -324,10 +317,6 @@ impl OpSource {
                     (load.generator).record_ok(&completed.operation, completed.value.as_ref());
                 }
             }
-            OpSource::FinalReads(left) => left.complete(completed),
-            OpSource::FinalPolls(polls) => {
-                polls.complete(completed.session, completed.recorded(), monotonic())
-            }
         }
     }
 
@@ -341,7 +330,7 @@ impl OpSource {
                     .chain(load.turns.next_due(now))
                     .min()
             }
-            OpSource::Single(_) | OpSource::FinalReads(_) | OpSource::FinalPolls(_) => None,
+            OpSource::Single(_) => None,
         }
     }
 
@@ -383,65 +372,6 @@ impl CompletedOp {
     /// The value, if the operation succeeded.
     fn recorded(&self) -> Option<&serde_json::Value> {
         self.value.as_ref().filter(|_| self.outcome == Outcome::Ok)
-    }
-}
-
-/// Delay after a failed read.
-const RESPAWN_DELAY: Duration = Duration::from_millis(50);
-
-/// Reads still to do through one server. A read that fails is retried.
-#[derive(Debug)]
-pub struct PendingReads {
-    pub waiting: VecDeque<Operation>,
-    pub respawn_at: Duration,
-    /// Time of the last response that made progress.
-    pub last_response: Duration,
-    /// In a sharded system, the reads that failed definitely. They are set aside, because the server may not hold their
-    /// keys.
-    pub refused: Option<Vec<Operation>>,
-}
-
-impl PendingReads {
-    pub fn next(&mut self, now: Duration) -> Option<Operation> {
-        match now >= self.respawn_at {
-            true => self.waiting.pop_front(),
-            false => None,
-        }
-    }
-
-    /// Handles a completion. For a queue, the dequeue is repeated until it returns nothing.
-    pub fn complete(&mut self, completed: &CompletedOp) {
-        if let (Some(refused), Outcome::Fail) = (&mut self.refused, completed.outcome) {
-            self.last_response = monotonic();
-            return refused.push(completed.operation.clone());
-        }
-        let is_read = completed.outcome == Outcome::Ok;
-        let came_out = completed
-            .value
-            .as_ref()
-            .is_some_and(|value| !value.is_null());
-        let has_more = completed.operation.function == OpKind::Dequeue && came_out;
-        if is_read {
-            self.last_response = monotonic();
-        } else {
-            self.respawn_at = monotonic() + RESPAWN_DELAY;
-        }
-        // A read with a start offset returns one page of a partition.
-        if let (Some(from), Some(page)) = (&completed.operation.value, &completed.value)
-            && (completed.operation.function, is_read) == (OpKind::Read, true)
-            && let Some(next) = kafka::next_offset(page)
-        {
-            if *from == next {
-                self.respawn_at = monotonic() + RESPAWN_DELAY;
-            }
-            self.waiting.push_back(Operation {
-                value: Some(next.into()),
-                ..completed.operation.clone()
-            });
-        }
-        if !is_read || has_more {
-            self.waiting.push_back(completed.operation.clone());
-        }
     }
 }
 

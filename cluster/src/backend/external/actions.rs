@@ -60,8 +60,7 @@ impl ExternalBackend {
     /// Tells the components that a fault is injected or healed.
     pub(super) fn note_fault(&mut self) {
         self.clients.note_fault();
-        self.count_early_answers();
-        self.closing.note_fault();
+        self.ending.note_fault();
         self.commands.note_fault(monotonic());
         self.nodes.note_fault();
     }

@@ -6,11 +6,13 @@ use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::record::{Circumstances, Fact, Record};
 use paxosctl_engine::under_test::Observation;
 
-use super::worker::IdCounters;
 use crate::clock::monotonic;
 
 /// Polling interval for state changes that raise no event.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// First ID of generated operations, which the plan does not list.
+const FIRST_ID: u64 = 1 << 32;
 
 #[derive(Debug, Default)]
 pub struct Journal {
@@ -86,4 +88,35 @@ impl Journal {
     pub fn ids(&mut self) -> &mut IdCounters {
         &mut self.ids
     }
+}
+
+/// The run's next operation ID and process number.
+#[derive(Debug)]
+pub struct IdCounters {
+    id: u64,
+    process: u64,
+}
+
+impl Default for IdCounters {
+    fn default() -> IdCounters {
+        IdCounters {
+            id: FIRST_ID,
+            process: 0,
+        }
+    }
+}
+
+impl IdCounters {
+    pub fn next_id(&mut self) -> u64 {
+        take_next(&mut self.id)
+    }
+
+    pub fn next_process(&mut self) -> u64 {
+        take_next(&mut self.process)
+    }
+}
+
+fn take_next(number: &mut u64) -> u64 {
+    *number += 1;
+    *number - 1
 }

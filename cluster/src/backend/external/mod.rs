@@ -18,15 +18,14 @@
 //! | `operator` | operator actions and digests |
 //! | `lifecycle` | exits, stops and restarts |
 //! | `commands` | a description's setup, load and check commands |
+//! | `ending` | the probe's client, and the state machine of the roll calls, the final reads and the closing phase |
 
 mod actions;
 mod client;
-mod closing;
 mod commands;
+mod ending;
 mod error;
 mod faults;
-mod final_polls;
-mod final_reads;
 mod host;
 mod interactive;
 mod journal;
@@ -36,9 +35,7 @@ mod monitors;
 mod node_map;
 mod nodes;
 mod operator;
-mod probe;
 mod pump;
-mod roll_call;
 mod server;
 pub(crate) mod simulation;
 mod smoke_test;
@@ -46,20 +43,17 @@ mod start;
 mod startup_progress;
 mod triggers;
 mod under_test;
-mod worker;
 
 use std::io;
 use std::time::Duration;
 
-use paxosctl_engine::saved::record::RollCall;
 use paxosctl_hosts::Recording;
 
-use crate::backend::common::final_read_ops::FinalReadOps;
 use crate::interrupt::Interrupt;
 use client::ClientPool;
 use commands::Commands;
+use ending::Ending;
 use faults::Faults;
-use final_reads::FinalReads;
 use journal::Journal;
 use leaders::Leaders;
 use lifecycle::Lifecycle;
@@ -93,13 +87,7 @@ pub use startup_progress::still_waiting;
 pub struct ExternalBackend {
     nodes: Nodes,
     clients: ClientPool,
-    probe: probe::Probe,
-    roll_call: RollCall,
-    closing: closing::Closing,
-    reads: FinalReadOps,
-    final_reads: FinalReads,
-    polls_late_since: Option<Duration>,
-    has_member_stream: bool,
+    ending: Ending,
     commands: Commands,
     leaders: Leaders,
     triggers: Triggers,

@@ -4,7 +4,6 @@ use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use paxosctl_engine::under_test::Observation;
 
 use super::ExternalBackend;
 use super::journal::POLL_INTERVAL;
@@ -40,8 +39,8 @@ impl ExternalBackend {
         self.pump_clients();
         self.commands
             .pump(&mut self.nodes, &self.faults, &mut self.journal);
-        self.pump_probe();
-        self.pump_closing();
+        self.ending
+            .collect(&self.nodes, &mut self.clients, &mut self.journal);
 
         // Only a ready server can lead, and the writes above may prove that a restarted one does.
         let ready = self.nodes.poll_restarting(&mut self.journal);
@@ -56,7 +55,12 @@ impl ExternalBackend {
         self.monitors.poll(&mut self.journal);
         let ready = self.nodes.poll_settled(&mut self.journal);
         self.note_ready(&ready);
-        self.advance_final_reads();
+        self.ending.tick(
+            &mut self.nodes,
+            &mut self.clients,
+            &self.faults,
+            &mut self.journal,
+        );
     }
 
     /// Advances the clients, and passes their operations to the components that learn from them.
@@ -65,15 +69,7 @@ impl ExternalBackend {
         self.clients.pump(&self.nodes, &mut self.journal);
         let observed = &self.journal.inbox()[earlier..];
         self.leaders.observe(observed, &self.nodes, &self.journal);
-        for observation in observed {
-            if let Some(early) = &mut self.probe.early {
-                early.observe(observation);
-            }
-            if let Observation::Call(call) = observation {
-                self.reads.record_op(&call.operation);
-                self.closing.invoke(call);
-            }
-        }
+        self.ending.observe(observed);
     }
 
     /// Tells the components of restarted servers that have become ready.
@@ -114,9 +110,7 @@ impl ProcessMonitor for ExternalBackend {
             .next_due(now)
             .into_iter()
             .chain(self.commands.next_due(now));
-        let due = due
-            .chain(self.journal.began_at().and(self.probe.next_due()))
-            .min();
+        let due = due.chain(self.ending.next_due()).min();
         let due = due.map_or(POLL_INTERVAL, |due| due.saturating_sub(now));
         let timeout = timeout.min(due).min(POLL_INTERVAL);
         let read = |fd| PollFd::new(fd, PollFlags::POLLIN);
@@ -129,7 +123,7 @@ impl ProcessMonitor for ExternalBackend {
         let client_fds = self
             .clients
             .iter()
-            .chain(&self.probe.worker)
+            .chain(self.ending.probe())
             .flat_map(|worker| worker.client.fds());
         let full = self
             .clients

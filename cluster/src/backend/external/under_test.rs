@@ -6,11 +6,10 @@ use paxosctl_engine::plan::{Load, Watch};
 use paxosctl_engine::saved::record::{Circumstances, CpuWait};
 use paxosctl_engine::system::Rejoin;
 use paxosctl_engine::under_test::{
-    Action, Backend, BackendError, ClientBackend, ClosingStep, CommandId, CommandResult,
+    Action, Backend, BackendError, ClientBackend, ClosingStage, CommandId, CommandResult,
     CommandStage, Delivery, JobId, LeaderStatus, NodeChange, Observation, Op, OperatorBackend,
-    ProbeBackend, ServerQuery, TriggerBackend,
+    ProbeBackend, ServerQuery, StageStatus, TriggerBackend,
 };
-use paxosctl_engine::workload::watch::LastAcks;
 use paxosctl_engine::workload::{ModelExt, SessionState};
 
 use super::ExternalBackend;
@@ -103,7 +102,7 @@ impl Backend for ExternalBackend {
                 operation,
             } => {
                 if let Some(key) = &operation.key {
-                    self.reads.record_key(key);
+                    self.ending.record_key(key);
                 }
                 self.clients
                     .submit(&client, id, operation, &mut self.journal);
@@ -124,7 +123,12 @@ impl Backend for ExternalBackend {
                 self.faults.count_link_hits(&self.nodes, &mut self.journal);
                 survey_initial_skews(&mut self.nodes, &mut self.journal);
                 self.triggers.save_file_operations(&self.nodes);
-                self.begin_final_reads();
+                self.ending.begin_final_reads(
+                    &mut self.nodes,
+                    &mut self.clients,
+                    &self.faults,
+                    &mut self.journal,
+                );
             }
             // Only the chat has these operations.
             Op::Say { .. } | Op::Read { .. } => {}
@@ -245,20 +249,21 @@ impl ClientBackend for ExternalBackend {
         self.clients.longest_startup()
     }
 
-    fn poll_watches(&mut self, acks: &LastAcks, is_late: bool) -> bool {
-        self.advance_final_polls(acks, is_late)
-    }
-
-    fn release_probe(&mut self) -> Option<Duration> {
-        self.release_stream()
-    }
-
-    fn poll_closing(&mut self, step: ClosingStep, is_late: bool) -> bool {
-        self.advance_closing(step, is_late)
+    fn poll_closing(&mut self, stage: ClosingStage, is_late: bool) -> StageStatus {
+        self.ending.advance(
+            stage,
+            is_late,
+            &mut self.nodes,
+            &mut self.clients,
+            &self.faults,
+            &mut self.journal,
+        )
     }
 
     fn poll_test_commands(&mut self, stage: CommandStage, is_late: bool) -> Option<String> {
-        let are_members_able = self.are_members_able();
+        let are_members_able =
+            self.ending
+                .are_members_able(&self.nodes, &self.clients, &self.faults);
         let awaited = self.commands.advance_stage(
             stage,
             is_late,
@@ -350,10 +355,10 @@ impl ExternalBackend {
         let keys = load.work.as_ref().map_or(10, |work| work.keys);
         if self.nodes.map().workload.has_keys() {
             for key in 0..keys {
-                self.reads.record_key(&format!("k{key}").into());
+                self.ending.record_key(&format!("k{key}").into());
             }
         }
-        self.closing.note_load(name, load);
+        self.ending.note_load(name, load);
         self.clients
             .start_load(name, load, &self.nodes, &mut self.journal);
     }

@@ -4,6 +4,7 @@ pub(crate) mod malformed_log;
 mod node;
 mod refusals;
 mod spread;
+mod worker;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,14 +18,15 @@ use super::error::StartError;
 use super::journal::Journal;
 use super::node_map::split_name;
 use super::nodes::Nodes;
-use super::worker::Worker;
 use crate::backend::common::load::{self, OpSource, RunningLoad};
 use crate::clock::monotonic;
 use crate::process::wait::not_started;
 use refusals::RefusalWatch;
 
-pub use node::{CLIENT_TIMEOUT, Client, ClientKind, OP_TIMEOUT};
+pub use node::{Client, ClientKind};
+pub use paxosctl_engine::run::closing::CLIENT_TIMEOUT;
 pub use spread::lane_count;
+pub use worker::Worker;
 
 #[derive(Debug)]
 pub struct ClientPool {
@@ -51,10 +53,6 @@ impl ClientPool {
         }
     }
 
-    pub fn add(&mut self, worker: Worker) {
-        self.workers.push(worker);
-    }
-
     pub fn get(&self, name: &str) -> Option<&Worker> {
         self.iter().find(|worker| worker.client.name == name)
     }
@@ -75,10 +73,6 @@ impl ClientPool {
     pub fn remove(&mut self, name: &str) -> Option<Worker> {
         let index = self.iter().position(|worker| worker.client.name == name)?;
         Some(self.workers.remove(index))
-    }
-
-    pub fn retain(&mut self, is_kept: impl FnMut(&Worker) -> bool) {
-        self.workers.retain(is_kept);
     }
 
     pub fn clear(&mut self) {
@@ -121,7 +115,7 @@ impl ClientPool {
                 nodes.map(),
                 nodes.network(),
             )?;
-            self.add(worker);
+            self.workers.push(worker);
         }
         Ok(())
     }

@@ -16,6 +16,7 @@ use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::Signal;
 use nix::unistd::{Pid, pipe2};
+use paxosctl_engine::run::closing::{CLIENT_TIMEOUT, OP_TIMEOUT, ProcessState, Recipient};
 use paxosctl_engine::system::{Claim, ClientRoute};
 use paxosctl_engine::workload::watch::FinalMark;
 use paxosctl_engine::workload::{OpKind, Operation};
@@ -39,8 +40,6 @@ use crate::process::cpu_wait;
 use process::{ClientProcess, PendingOp};
 use session::SessionTracker;
 
-/// Time after which an operation without a response is indeterminate.
-pub const OP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before a client process that exited is replaced. It grows with each exit before becoming ready, up to this factor.
 const RESPAWN_DELAY: Duration = Duration::from_millis(100);
 const MAX_RESPAWN_FACTOR: u32 = 10;
@@ -54,9 +53,6 @@ const PROBE_SESSIONS: u32 = 24;
 const MAX_PROBE_PROCESSES: usize = 9;
 /// Time beyond twice the first process's startup for which the probe's other processes are awaited.
 const STARTUP_MARGIN: Duration = Duration::from_secs(1);
-
-/// Time allowed for clients to become ready.
-pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The purpose of a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -244,11 +240,7 @@ impl Client {
         Ok(())
     }
 
-    pub fn lanes(&self) -> usize {
-        self.lanes
-    }
-
-    pub fn capacity(&self) -> u32 {
+    fn capacity(&self) -> u32 {
         self.processes.iter().map(|child| child.concurrency).sum()
     }
 
@@ -289,32 +281,52 @@ impl Client {
             || (!self.needs_process() && self.processes.iter().all(|it| it.concurrency > 0))
     }
 
-    /// Makes a free process of this lane the next to get an operation, and returns a session for that.
-    pub fn aim_at(&mut self, lane: usize, is_busy: impl Fn(u32) -> bool) -> Option<u32> {
-        self.next_process = self
+    /// Makes a free process of the recipient the next to get an operation, and returns the session for that.
+    pub fn aim_at(&mut self, recipient: Recipient) -> Option<u32> {
+        let mut free = self
             .processes
             .iter()
-            .position(|it| it.number % self.lanes == lane && it.is_free())?;
-        let own = self.processes[self.next_process].own_session;
-        own.or_else(|| (0..self.wanted).find(|session| !is_busy(*session)))
-    }
-
-    pub fn has_process(&self, number: usize) -> bool {
-        self.processes
-            .iter()
-            .any(|process| process.number == number)
-    }
-
-    /// Makes this process the next to get an operation if it is free, and returns a session without one.
-    pub fn aim_at_process(&mut self, number: usize) -> Option<u32> {
-        let mut processes = self.processes.iter();
-        self.next_process = processes.position(|it| it.number == number && it.is_free())?;
-        let open = self.processes.iter().flat_map(|it| it.open.values());
-        let is_idle = |session: &u32| {
-            open.clone()
-                .all(|it| it.timed_out || it.session != *session)
+            .enumerate()
+            .filter(|(_, process)| process.is_free());
+        let ((index, process), session) = match recipient {
+            Recipient::Session(session) => return self.accepts(session).then_some(session),
+            Recipient::Process(number) => (
+                free.find(|(_, process)| process.number == number)?,
+                self.idle_session(),
+            ),
+            Recipient::Lane(lane) => (
+                free.find(|(_, process)| process.number % self.lanes == lane)?,
+                Some(lane as u32),
+            ),
         };
-        (self.processes[self.next_process].own_session).or((0..self.wanted).find(is_idle))
+        self.next_process = index;
+        process.own_session.or(session)
+    }
+
+    /// A session without an operation in flight.
+    fn idle_session(&self) -> Option<u32> {
+        let open = self
+            .processes
+            .iter()
+            .flat_map(|process| process.open.values());
+        (0..self.wanted).find(|session| {
+            open.clone()
+                .all(|op| op.timed_out || op.session != *session)
+        })
+    }
+
+    /// Whether a free process would have a session for another operation.
+    pub fn has_idle_session(&self) -> bool {
+        self.process_per_session || self.idle_session().is_some()
+    }
+
+    pub fn process_states(&self) -> Vec<ProcessState> {
+        let states = self.processes.iter().map(|process| ProcessState {
+            number: process.number,
+            concurrency: process.concurrency,
+            free_slots: process.free_slots(),
+        });
+        states.collect()
     }
 
     /// Whether it has worked, and now has no ready process although no fault killed it.
@@ -544,12 +556,6 @@ impl Client {
         self.is_down = false;
         self.is_starting = true;
         self.early_exits = 0;
-    }
-
-    /// Whether no operation in flight can still get a response.
-    pub fn is_idle(&self) -> bool {
-        let mut open = self.processes.iter().flat_map(|child| child.open.values());
-        open.all(|open| open.timed_out)
     }
 
     /// Descriptors to poll for responses.

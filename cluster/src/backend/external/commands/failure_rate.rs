@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use paxosctl_engine::saved::record::{ErrorCount, LastingErrors};
 
-use crate::backend::external::closing::{CumulativeSum, FIRST_OPERATIONS, LoadErrors, Route};
+use paxosctl_engine::run::closing::error_rate::{
+    CumulativeSum, FIRST_OPERATIONS, LoadErrors, Route,
+};
 
 /// A command does not say which server it has used.
 const ROUTE: Route = (None, true);

@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 use paxosctl_engine::fault::monotonic_clock::MONOTONIC_CLOCK;
 use paxosctl_engine::name::client_dir_name;
 use paxosctl_engine::plan::Plan;
+pub use paxosctl_engine::run::closing::READER;
 use paxosctl_engine::schedule;
 use paxosctl_engine::system::{
     Claim, Command, Description, EventSource, Host as Place, Layout, Placeholders, Release,
@@ -47,8 +48,6 @@ pub use plain_files::MARKER;
 pub use recreations::CreationLog;
 pub use secret_files::SecretFiles;
 
-/// Name of the client that does the final reads.
-pub const READER: &str = "reader";
 /// The host from which paxosctl observes the system. No fault affects it.
 pub const OBSERVER: &str = "paxosctl";
 /// The host of the probes that run on demand. No fault affects it, and no sidecar can have this name.

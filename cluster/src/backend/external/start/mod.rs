@@ -12,9 +12,9 @@ use paxosctl_engine::workload::ModelExt;
 use super::ExternalBackend;
 use super::client::{CLIENT_TIMEOUT, ClientPool};
 use super::commands::Commands;
+use super::ending::Ending;
 use super::error::StartError;
 use super::faults::Faults;
-use super::final_reads::FinalReads;
 use super::host::SMALL_CLUSTER;
 use super::journal::Journal;
 use super::leaders::Leaders;
@@ -26,7 +26,6 @@ use super::operator::Operator;
 use super::server::partition_warning;
 use super::startup_progress::{NotReadyInfo, ProgressReporter, still_waiting};
 use super::triggers::Triggers;
-use crate::backend::common::final_read_ops::FinalReadOps;
 use crate::backend::common::output_timestamps;
 use crate::backend::common::programs::{missing_programs, missing_replacements};
 use crate::clock::monotonic;
@@ -101,8 +100,14 @@ impl ExternalBackend {
         if grows {
             cluster.read_initial_digests(plan)?;
         }
-        cluster.first_roll_call(plan)?;
-        cluster.prepare_probe(plan)?;
+        while cluster.ending.poll_startup(
+            &mut cluster.nodes,
+            &mut cluster.clients,
+            &cluster.faults,
+            &mut cluster.journal,
+        )? {
+            cluster.wait_while_starting()?;
+        }
         if !grows {
             cluster.read_initial_digests(plan)?;
         }
@@ -119,6 +124,7 @@ impl ExternalBackend {
         let written = output_timestamps::record_run_start(cluster.nodes.map().root(), ready);
         written.map_err(|error| StartError::File(cluster.nodes.map().root().to_owned(), error))?;
         cluster.journal.begin(ready);
+        cluster.ending.begin_run(ready);
         cluster
             .triggers
             .begin(plan, &cluster.nodes)
@@ -165,17 +171,12 @@ impl ExternalBackend {
             file_limit::raise();
         }
         let monitors = Monitors::new(plan, &map);
+        let ending = Ending::new(plan, &map);
         let secret_files = SecretFiles::new(&map);
         Ok(ExternalBackend {
             nodes: Nodes::new(plan, map, seed)?,
             clients: ClientPool::new(plan, description),
-            probe: super::probe::Probe::new(plan),
-            roll_call: Default::default(),
-            closing: super::closing::Closing::new(plan),
-            reads: FinalReadOps::new(plan.workload),
-            final_reads: FinalReads::default(),
-            polls_late_since: None,
-            has_member_stream: false,
+            ending,
             commands: Commands::default(),
             leaders: Leaders::default(),
             triggers: Triggers::default(),

@@ -8,12 +8,12 @@ use paxosctl_engine::system::Group;
 use paxosctl_engine::under_test::CommandId;
 
 use crate::backend::external::ExternalBackend;
+use crate::backend::external::client::Worker;
 use crate::backend::external::error::StartError;
 use crate::backend::external::node_map::refused_probe;
 use crate::backend::external::nodes::{Policies, Startup};
 use crate::backend::external::server::{MAX_PROBE_INTERVAL, Server, probe_interval, retry_pause};
 use crate::backend::external::startup_progress::{NotReadyInfo, ProgressReporter};
-use crate::backend::external::worker::Worker;
 use crate::clients::login::is_refusal;
 use crate::clock::monotonic;
 use crate::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};

@@ -67,7 +67,15 @@ pub struct PendingOp {
 
 impl ClientProcess {
     pub fn is_free(&self) -> bool {
-        self.closed.is_none() && self.open.len() < self.concurrency as usize
+        self.free_slots() > 0
+    }
+
+    /// The number of further operations that the process accepts now.
+    pub fn free_slots(&self) -> usize {
+        if self.closed.is_some() {
+            return 0;
+        }
+        (self.concurrency as usize).saturating_sub(self.open.len())
     }
 
     /// Whether the process accepts an operation of this session now.

@@ -4,7 +4,7 @@
 //! 0 or 1, less the rate halfway between the earlier one and the limit. The sum of a healthy load falls to zero within a few operations,
 //! and that of a load beyond the limit almost never does.
 
-use paxosctl_engine::saved::record::ErrorCount;
+use crate::saved::record::ErrorCount;
 
 /// The number of operations at the end of the traffic whose rate counts.
 const LAST_OPERATIONS: usize = 40;
@@ -29,12 +29,12 @@ pub struct LoadErrors {
     before_resumption: Option<usize>,
     pub last_error: Option<String>,
     /// Whether the server of that error is known.
-    pub names_server: bool,
+    pub(super) names_server: bool,
 }
 
 impl LoadErrors {
     /// A load that continues this one: its earlier rate is ours. A load that starts beside it, before a fault, measures its own.
-    pub fn successor(&self) -> LoadErrors {
+    pub(super) fn successor(&self) -> LoadErrors {
         if self.earlier_len.is_none() && self.operations.len() < LAST_OPERATIONS {
             return LoadErrors::default();
         }
@@ -45,7 +45,7 @@ impl LoadErrors {
         }
     }
 
-    pub fn was_resumed(&self) -> bool {
+    pub(super) fn was_resumed(&self) -> bool {
         self.before_resumption.is_some()
     }
 
@@ -80,7 +80,7 @@ impl LoadErrors {
     }
 
     /// Whether the traffic ended with a rate beyond the limit.
-    pub fn has_risen(&self, is_due: &impl Fn(Route) -> bool) -> bool {
+    pub(super) fn has_risen(&self, is_due: &impl Fn(Route) -> bool) -> bool {
         let (earlier, last) = (
             self.earlier(is_due),
             self.errors(0..self.traffic_len(), is_due),

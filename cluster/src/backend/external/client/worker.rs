@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use paxosctl_engine::external::failure::{classify, is_error};
+use paxosctl_engine::run::closing::Completion;
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::record::ClientOutage;
 use paxosctl_engine::under_test::Observation;
@@ -13,47 +14,14 @@ use paxosctl_hosts::{Network, Pid};
 use paxosctl_judge::txn;
 use serde_json::Value as Json;
 
-use super::client::{Client, ClientKind};
-use super::error::StartError;
-use super::node_map::NodeMap;
+use super::{Client, ClientKind};
 use crate::backend::common::dequeue::is_empty_dequeue;
 use crate::backend::common::load::CompletedOp;
 use crate::backend::common::load::OpSource;
+use crate::backend::external::error::StartError;
+use crate::backend::external::journal::IdCounters;
+use crate::backend::external::node_map::NodeMap;
 use crate::redact;
-
-/// First ID of generated operations, which the plan does not list.
-const FIRST_ID: u64 = 1 << 32;
-
-/// The run's next operation ID and process number.
-#[derive(Debug)]
-pub struct IdCounters {
-    id: u64,
-    process: u64,
-}
-
-impl Default for IdCounters {
-    fn default() -> IdCounters {
-        IdCounters {
-            id: FIRST_ID,
-            process: 0,
-        }
-    }
-}
-
-impl IdCounters {
-    pub(super) fn next_id(&mut self) -> u64 {
-        take_next(&mut self.id)
-    }
-
-    pub(super) fn next_process(&mut self) -> u64 {
-        take_next(&mut self.process)
-    }
-}
-
-fn take_next(number: &mut u64) -> u64 {
-    *number += 1;
-    *number - 1
-}
 
 /// Normalizes a response for the history. A response that does not match its request is indeterminate, and
 /// a dequeue from an empty queue succeeds.
@@ -76,24 +44,6 @@ fn normalize(mut returned: CompletedOp, model: Model) -> CompletedOp {
     returned
 }
 
-/// What the closing phase needs to know of a completed operation.
-#[derive(Debug)]
-pub struct Completion {
-    pub id: u64,
-    pub session: u32,
-    pub process: usize,
-    pub operation: Operation,
-    pub outcome: Outcome,
-    pub has_value: bool,
-    /// The response in the `kafka` workload, and else `null`.
-    pub stream_response: Json,
-    pub is_error: bool,
-    /// Whether the error is that the client had no connection to a server.
-    pub is_unreached: bool,
-    pub error: Option<String>,
-    pub server: Option<String>,
-}
-
 /// A client node with its source of operations.
 #[derive(Debug)]
 pub struct Worker {
@@ -107,7 +57,9 @@ pub struct Worker {
     outage: Option<usize>,
     /// Whether its operations enter the history. Those after the final reads do not.
     pub is_recorded: bool,
-    /// The backend takes these.
+    /// Whether the closing phase needs the values of its responses.
+    keeps_responses: bool,
+    /// The closing phase takes these.
     pub completions: Vec<Completion>,
 }
 
@@ -122,6 +74,10 @@ impl Worker {
         network: &Network,
     ) -> Result<Worker, StartError> {
         let client = Client::start(name, kind, map, network)?;
+        let polls = matches!(
+            map.workload.spec().session,
+            SessionState::Consumer | SessionState::Watches
+        );
         Ok(Worker {
             processes: vec![None; client.wanted as usize],
             client,
@@ -129,6 +85,7 @@ impl Worker {
             model: map.workload,
             outage: None,
             is_recorded: true,
+            keeps_responses: polls || kind == ClientKind::RollCall,
             completions: Vec::new(),
         })
     }
@@ -191,7 +148,7 @@ impl Worker {
     }
 
     /// The invocation of an operation at this time of the run.
-    pub(super) fn call(
+    pub fn call(
         &mut self,
         (id, session): (u64, u32),
         operation: &Operation,
@@ -200,7 +157,7 @@ impl Worker {
     ) -> Observation {
         let pid = self.client.session_pid(session);
         let process = self.processes[session as usize].filter(|(_, known)| *known == pid);
-        let process = process.map_or_else(|| take_next(&mut ids.process), |(number, _)| number);
+        let process = process.map_or_else(|| ids.next_process(), |(number, _)| number);
         self.processes[session as usize] = Some((process, pid));
         Observation::Call(Call {
             at_us: micros(at),
@@ -239,10 +196,8 @@ impl Worker {
                     .value
                     .as_ref()
                     .is_some_and(|value| !value.is_null()),
-                stream_response: match &returned.value {
-                    Some(value) if self.model.spec().session == SessionState::Consumer => {
-                        value.clone()
-                    }
+                response: match &returned.value {
+                    Some(value) if self.keeps_responses => value.clone(),
                     _ => Json::Null,
                 },
                 is_error: is_error(function, outcome, class),

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_engine::saved::record::Service;
-use paxosctl_engine::workload::{ACCOUNTS, OpKind, Operation, Outcome};
 use serde_json::{Value as Json, json};
 
-use crate::backend::external::worker::Completion;
+use super::interface::Completion;
+use crate::saved::record::Service;
+use crate::workload::{ACCOUNTS, OpKind, Operation, Outcome};
 
 /// The number of keys that are retried: those that failed last.
 const MAX_KEYS: usize = 32;
@@ -18,14 +18,13 @@ pub(super) struct Services {
     failures: u64,
     /// Whether a key that had not been used before has failed without a fault. Then only a key's own success shows that it works.
     has_bad_key: bool,
-    pub has_faulted: bool,
     /// Whether a deletion has succeeded, and the latest if it ended in an error.
     deletion: (bool, Option<Operation>),
     /// By the key as JSON.
     locks: BTreeMap<String, Lock>,
     queues: BTreeMap<String, Queue>,
     /// By client, and then by process, function and whether it writes. An entry begins with its first success.
-    processes: BTreeMap<String, BTreeMap<(usize, OpKind, bool), Route>>,
+    processes: BTreeMap<String, BTreeMap<(usize, OpKind, bool), LatestResult>>,
     /// The latest read and the latest write that succeeded.
     served: [Option<Operation>; 2],
 }
@@ -61,7 +60,7 @@ struct Queue {
 }
 
 #[derive(Debug)]
-struct Route {
+struct LatestResult {
     server: Option<String>,
     is_failing: bool,
 }
@@ -136,7 +135,7 @@ impl Services {
         }
     }
 
-    pub fn complete(&mut self, client: &str, done: Completion) {
+    pub fn complete(&mut self, client: &str, done: Completion, has_faulted: bool) {
         let (function, is_ok) = (done.operation.function, done.outcome == Outcome::Ok);
         self.note_process(client, &done);
         match function {
@@ -165,15 +164,14 @@ impl Services {
                 }
                 self.keys.insert(entry, None);
             } else if done.is_error && function != OpKind::Acquire {
+                self.has_bad_key |= !has_faulted && !self.keys.contains_key(&entry);
                 self.note_failure(entry, key, operation);
             }
         }
     }
 
     fn note_failure(&mut self, entry: (String, bool), key: Json, operation: Operation) {
-        let latest = self.keys.get(&entry);
-        self.has_bad_key |= latest.is_none() && !self.has_faulted;
-        let is_due = match latest {
+        let is_due = match self.keys.get(&entry) {
             // Its shard has worked, as far as the keys before the first fault show.
             None => !self.has_bad_key && self.served(entry.1).is_some(),
             // A store that takes no writes can still report a mismatch.
@@ -205,12 +203,12 @@ impl Services {
         if !self.processes.contains_key(client) {
             self.processes.insert(client.to_owned(), BTreeMap::new());
         }
-        let routes = self.processes.get_mut(client).expect("it was inserted");
+        let results = self.processes.get_mut(client).expect("it was inserted");
         let operation = &done.operation;
         let kind = (done.process, operation.function, !operation.only_reads());
-        if done.outcome == Outcome::Ok || routes.contains_key(&kind) {
+        if done.outcome == Outcome::Ok || results.contains_key(&kind) {
             let (server, is_failing) = (done.server.clone(), done.is_error);
-            routes.insert(kind, Route { server, is_failing });
+            results.insert(kind, LatestResult { server, is_failing });
         }
     }
 
@@ -310,14 +308,14 @@ impl Services {
     }
 
     pub fn failing_processes(&self) -> impl Iterator<Item = FailingProcess> {
-        self.processes.iter().flat_map(|(client, routes)| {
-            let failing = routes.iter().filter(|(_, route)| route.is_failing);
-            failing.map(|(&(process, function, is_write), route)| FailingProcess {
+        self.processes.iter().flat_map(|(client, results)| {
+            let failing = results.iter().filter(|(_, result)| result.is_failing);
+            failing.map(|(&(process, function, is_write), result)| FailingProcess {
                 client: client.clone(),
                 process,
                 function,
                 is_write,
-                server: route.server.clone(),
+                server: result.server.clone(),
             })
         })
     }
@@ -329,10 +327,10 @@ mod tests {
 
     /// Each step is `fault`, or `SESSION FUNCTION KEY RESULT`. The result is `ok`, a `value`, `refused`, an `error` or `unknown`.
     fn after(script: &str) -> Services {
-        let mut services = Services::default();
+        let (mut services, mut has_faulted) = (Services::default(), false);
         for step in script.split(", ") {
             if step == "fault" {
-                services.has_faulted = true;
+                has_faulted = true;
                 continue;
             }
             let [session, function, key, result] = step.split(' ').collect::<Vec<_>>()[..] else {
@@ -356,13 +354,13 @@ mod tests {
                     _ => Outcome::Fail,
                 },
                 has_value: result == "value",
-                stream_response: Json::Null,
-                is_error: matches!(result, "error" | "unknown"),
+                response: Json::Null,
                 is_unreached: false,
+                is_error: matches!(result, "error" | "unknown"),
                 error: None,
                 server: None,
             };
-            services.complete("load1", done);
+            services.complete("load1", done, has_faulted);
         }
         services
     }

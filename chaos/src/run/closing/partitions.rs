@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_engine::workload::{OpKind, Operation};
 use serde_json::Value as Json;
 
-use crate::backend::external::worker::Completion;
+use super::interface::Completion;
+use crate::workload::{OpKind, Operation};
 
 /// The polls that must miss a waiting record before its partition is retried. A healthy consumer lags by a poll or two.
 const MIN_MISSES: u32 = 3;
@@ -45,7 +45,7 @@ fn steps<'a>(
 
 /// The partitions from which an operation received records, each with the last offset.
 pub(super) fn deliveries(done: &Completion) -> impl Iterator<Item = (&String, Option<i64>)> {
-    let polls = steps(OpKind::Poll, &done.operation, &done.stream_response).into_iter();
+    let polls = steps(OpKind::Poll, &done.operation, &done.response).into_iter();
     let batches = polls.flat_map(|(_, poll)| poll["records"].as_object().into_iter().flatten());
     batches.filter_map(|(key, records)| Some((key, records.as_array()?.last()?[0].as_i64())))
 }
@@ -66,7 +66,7 @@ impl Partitions {
                 partition.misses += u32::from(partition.acked > partition.delivered);
             }
         }
-        for (key, sent) in steps(OpKind::Send, operation, &done.stream_response) {
+        for (key, sent) in steps(OpKind::Send, operation, &done.response) {
             if let (Some(key), Some(offset)) = (key.as_str(), sent[0].as_i64()) {
                 let partition = self.by_key.entry(key.to_owned()).or_default();
                 partition.acked = partition.acked.max(Some(offset));
