@@ -107,6 +107,18 @@ fn an_export_with_errors_outside_faults_is_inconclusive() {
 }
 
 #[apply(fast!)]
+fn an_export_keeps_the_class_of_its_failures() {
+    let workdir = Workdir::new();
+    let script = "0 write 1 -> 1\n".repeat(31) + "0 read nil -> 1";
+    for (class, code) in [("aborted", 0), ("error", 4)] {
+        let failed = format!(":type :fail :error \"request aborted\" :failure :{class}");
+        let text = history(&script, true).replacen(":type :ok", &failed, 30);
+        let text = text.replace(":run {", ":run {\"faults_ns\" [], ");
+        check(&workdir, "-m register", &text).expect_code(code);
+    }
+}
+
+#[apply(fast!)]
 fn comparisons_are_counted_and_zero_is_inconclusive() {
     let workdir = Workdir::new();
     let registers = "0 write 1 -> 1\n0 read nil -> 1\n0 read nil -> 1";
