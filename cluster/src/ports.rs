@@ -1,5 +1,8 @@
 //! Allocates ports for nodes outside the kernel's ephemeral range, so that a node that is down keeps its port until it
 //! returns.
+//!
+//! A reservation holds against the clusters of every user. If another program takes the port of a node that is down,
+//! the node cannot listen again, and the run has no verdict.
 
 use std::collections::BTreeSet;
 use std::fs;

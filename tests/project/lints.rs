@@ -1,4 +1,6 @@
 //! Project lints: layering, sans-I/O state machines, file length and test registration.
+//!
+//! No crate may have cyclic dependencies between its top-level modules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -2,6 +2,9 @@
 //!
 //! Most values are integers, which are encoded in the id itself. Repeated reads of a growing log return the same prefix
 //! each time, and that prefix is also stored only once.
+//!
+//! Integers beyond 64 bits stay exact. JSON from clients must therefore be read with [`parse`], because `serde_json`
+//! alone rounds such integers.
 
 mod exact;
 

@@ -1,4 +1,7 @@
 //! Imports a history and applies the checks of a run to it.
+//!
+//! The operations of an exported run get the same checks as in the original run, because the export records the run's
+//! end and the times of its faults.
 
 use std::io::BufRead;
 use std::path::Path;

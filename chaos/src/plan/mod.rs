@@ -298,7 +298,7 @@ pub struct Plan {
     pub cluster: Cluster,
     pub traffic: Vec<Traffic>,
     pub faults: Vec<Fault>,
-    /// Faults to be generated from the run's seed; `schedule::drawn` merges them with the others.
+    /// Faults to be generated from the run's seed; `schedule::expand_random` merges them with the others.
     #[serde(default)]
     pub random: Vec<RandomFaults>,
     /// The longest time for which a deterministic run stalls a single thread of a server.

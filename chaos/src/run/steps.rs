@@ -1,4 +1,6 @@
 //! The injections and heals that have not begun: applies the rules of [`order`], and records each wait.
+//!
+//! No step blocks the run loop: a step that must wait stays open, and the loop tries it again later.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

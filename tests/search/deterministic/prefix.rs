@@ -1,4 +1,7 @@
 //! A change of the faults after some time changes nothing before it.
+//!
+//! A fault or trigger changes nothing before it fires, provided that the plans have the same setup
+//! (`Plan::with_fixed_setup`).
 
 use std::path::Path;
 

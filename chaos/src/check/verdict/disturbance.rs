@@ -1,4 +1,7 @@
 //! Disturbances: what the test or the machine did to a system, and for which the system is not blamed.
+//!
+//! A violation that a disturbance explains is withdrawn. It stays visible in [`CheckResult::withdrawn`], and never
+//! counts as a violation.
 
 use crate::plan::Expect;
 use crate::saved::result::{CheckResult, ReasonCode};

@@ -1,4 +1,7 @@
 //! State shared by the checks of an external system, computed once per run.
+//!
+//! The probe satisfies no requirement on traffic. Those requirements count only [`Context::own_ops`], which omits the
+//! probe's operations and the final reads.
 
 use std::ops::Deref;
 use std::sync::Mutex;

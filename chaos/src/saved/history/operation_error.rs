@@ -1,4 +1,6 @@
 //! The error of an operation, which histories and results store as text. A prefix encodes its kind.
+//!
+//! Only this module parses that text, so that no decision elsewhere depends on its wording.
 
 use paxosctl_judge::txn::MISMATCH_PREFIX;
 

@@ -2,6 +2,9 @@
 //!
 //! A *comparison* is one test of an observation against what the property demands that could have failed. A check that
 //! made none says nothing about the system, so it is never reported as holding.
+//!
+//! Every inconclusive check has a reason: a [`Conclusion`] cannot be inconclusive without a [`ReasonCode`], which has a
+//! stable code and a remedy. Only a result from an earlier release may lack the reason.
 
 use paxosctl_judge::OrderBy;
 

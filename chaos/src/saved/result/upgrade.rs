@@ -5,6 +5,8 @@
 //! stored as text by every release, and get their signature and cause from their check.
 //!
 //! A check without `comparisons` is from a release that did not count, and is written as it was read.
+//!
+//! Typed fields are derived from stored text only here, so that no decision elsewhere depends on the wording of a message.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

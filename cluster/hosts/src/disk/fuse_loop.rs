@@ -2,6 +2,9 @@
 //!
 //! One thread reads requests and handles the quick ones itself. Before it starts an fsync, it hands reading over to
 //! another thread, so that only the caller waits for the real disk. It does the same before it waits for an observer or a hung disk.
+//!
+//! After [`Disk::block_torn_writes`], a torn write never returns to a live process. The write gets no response until
+//! its server has been killed.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -1,4 +1,7 @@
 //! Records all changes to a disk, and replays them to build the crash states of any point in time.
+//!
+//! A replay loses what the live disk would have lost at the same point, because both apply the same operations to a
+//! [`DurabilityModel`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -1,4 +1,7 @@
 //! The main loop: picks one thread, runs it until it blocks or is preempted, and skips time when none can run.
+//!
+//! The digest takes no address from a system call, only the offset of its instruction within the page. It therefore
+//! does not depend on where a kernel maps the code.
 
 use std::sync::atomic::Ordering::Relaxed;
 

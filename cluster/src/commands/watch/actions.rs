@@ -1,4 +1,7 @@
 //! Dashboard actions. Each menu item is a paxosctl command, executed as a subprocess.
+//!
+//! A click runs the command that the page shows: the subprocess and the displayed command line come from the same
+//! arguments.
 
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};

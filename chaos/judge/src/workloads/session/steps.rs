@@ -1,4 +1,7 @@
 //! The steps that the session checkers work on: operations that may have taken effect, each with its session.
+//!
+//! The session checks are closed under subsets: if all steps satisfy a guarantee, so does any subset that
+//! [`SessionSteps::without`] leaves. A minimized violation is therefore a violation of the whole history.
 
 use std::hash::Hash;
 use std::ops::Range;

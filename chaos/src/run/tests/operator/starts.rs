@@ -1,5 +1,7 @@
 //! The calibration matrix of starts: every fault that starts a server, and every kind of operator action, against a correct
 //! store and against each bug that shows afterwards.
+//!
+//! A bug must give the same verdict, from the same check, after every kind of start and operator action.
 
 use super::*;
 use crate::fault::{FaultEffect, HealPolicy, KINDS};

@@ -2,6 +2,9 @@
 //!
 //! Paths are part of an execution. A replay therefore takes the caller's checkout and programs, and shows them where the saved run had
 //! its own.
+//!
+//! A replay does not depend on its directory, user or environment. The supervisor maps every user to one ID, and
+//! programs get only `PATH` and the variables that paxosctl or the description sets.
 
 mod checkout;
 mod differences;
