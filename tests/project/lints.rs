@@ -118,10 +118,11 @@ fn dependencies_point_one_way() {
     );
 }
 
-/// Everything in the node crate and the fault-rule crate is a sans-I/O state machine, except for the node's I/O layer.
+/// Everything in the node crate and the fault-rule crate is a sans-I/O state machine, except for the node's I/O layer. So is
+/// the closing phase.
 #[apply(fast!)]
 fn state_machines_do_no_io() {
-    let files: Vec<_> = ["node/src", "node/faults/src"]
+    let files: Vec<_> = ["node/src", "node/faults/src", "chaos/src/run/closing"]
         .into_iter()
         .flat_map(sources)
         // The only real clock.
