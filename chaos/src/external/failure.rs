@@ -8,11 +8,12 @@
 
 use std::collections::HashMap;
 
+use paxosctl_judge::linearizability::elide_middle;
 use paxosctl_judge::workloads::History;
 
 use crate::workload::{FailureClass, OpKind, Outcome};
 
-/// The number of characters of a stored error that are searched.
+/// The number of characters that are searched, at the two ends of an error. The middle of a longer one is usually a stack trace.
 const MAX_SEARCHED_CHARS: usize = 200;
 
 /// The phrase by which a client declares that a deletion found nothing.
@@ -100,7 +101,7 @@ pub fn classify(
     if declared.is_some() {
         return declared;
     }
-    let text = error.to_lowercase();
+    let text = elide_middle(error, MAX_SEARCHED_CHARS).to_lowercase();
     let has = |fragments: &[&str]| fragments.iter().any(|fragment| text.contains(fragment));
     let lacks_table = has(&["relation "]) && has(&["does not exist"]);
     let is_about_lock = function == OpKind::Acquire || has(&["lock"]);
@@ -130,7 +131,7 @@ pub(super) fn classify_history(history: &mut History) {
     for operation in operations.filter(|op| !op.is_ok() && op.failure.is_none()) {
         let (function, error) = (operation.function, operation.error);
         operation.failure = *inferred.entry((function, error)).or_insert_with(|| {
-            let text = history.values.display_plain(error, MAX_SEARCHED_CHARS);
+            let text = history.values.display_plain(error, usize::MAX);
             classify(function, None, &text)
         });
     }
@@ -200,6 +201,13 @@ mod tests {
         ] {
             assert_eq!(classify(function, None, error), class, "{error}");
         }
+    }
+
+    #[test]
+    fn the_middle_of_a_long_error_is_not_searched() {
+        let frames = "\n    at next (driver.js:1)".repeat(6);
+        let error = format!("could not serialize access{frames}\n    at Connection.emit{frames}");
+        assert_eq!(classify(Txn, None, &error), Some(Aborted));
     }
 
     #[test]

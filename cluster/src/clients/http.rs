@@ -178,17 +178,14 @@ impl HttpApi {
             403 if self.has_login => refused(describe("")),
             // The server or a proxy timed out.
             408 | 499 => OpError::Indeterminate(describe("")),
+            // The body may name another cause, such as a server that does not lead.
             404 | 409 | 412 if matches!(action, Action::Cas { .. }) => {
-                OpError::Refused(describe(" (cas mismatch)"))
+                unclassified(describe(" (cas mismatch)"), true)
             }
             405 | 429 | 501 | 505 => OpError::Rejected(describe("")),
             // An API may report a refusal or a conflict with any other status of this class.
-            400..=499 => OpError::Relayed {
-                reason: describe(""),
-                class: None,
-                keeps_connection: true,
-            },
-            _ if self.args.fails.contains(status) => OpError::Failed(describe("")),
+            400..=499 => unclassified(describe(""), true),
+            _ if self.args.fails.contains(status) => unclassified(describe(""), false),
             _ => OpError::Indeterminate(describe("")),
         })
     }
@@ -299,6 +296,15 @@ impl Protocol for HttpApi {
             response.map_err(|error| format!("{}: {error}", server.text))?;
         }
         Ok(())
+    }
+}
+
+/// A definite failure whose status does not tell its class.
+fn unclassified(reason: String, keeps_connection: bool) -> OpError {
+    OpError::Relayed {
+        reason,
+        class: None,
+        keeps_connection,
     }
 }
 

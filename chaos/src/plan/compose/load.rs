@@ -75,7 +75,7 @@ pub(super) fn load_compose(reader: &mut Reader, files: &[NamedPath]) -> Option<C
         add_defaults(reader, &mut project, &[(dotenv, *span)]);
     }
     let mut loader = Loader {
-        reader: reader,
+        reader,
         scopes: BTreeMap::new(),
         budget: project.budget.clone(),
         files_read: 0,

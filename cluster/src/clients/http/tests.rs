@@ -1,6 +1,7 @@
 //! The requests of the HTTP client, and the outcomes of its responses.
 
-use paxosctl_engine::workload::FailureClass;
+use paxosctl_engine::external::failure::classify;
+use paxosctl_engine::workload::{FailureClass, OpKind};
 use serde_json::json;
 
 use super::*;
@@ -90,29 +91,31 @@ fn error_in_a_2xx_body_is_indeterminate() {
 }
 
 #[test]
-fn only_the_statuses_of_a_mismatch_declare_one() {
-    let api = HttpApi::new(api(&[])).expect("an API");
+fn the_body_decides_the_class_where_the_status_does_not() {
+    use FailureClass::{Aborted, Error, Refused};
+    let api = HttpApi::new(api(&["--fails=500"])).expect("an API");
     let cas = Action::Cas {
         from: None,
         to: None,
     };
-    let (refused, error) = (Some(FailureClass::Refused), Some(FailureClass::Error));
-    for (status, class) in [
-        (400, None),
-        (403, None),
-        (404, refused),
-        (409, refused),
-        (412, refused),
-        (307, error),
-        (429, error),
+    for (status, body, class) in [
+        (400, "", None),
+        (404, "", Some(Refused)),
+        (409, "", Some(Refused)),
+        (412, "", Some(Refused)),
+        (409, "not the leader", Some(Error)),
+        (500, "could not serialize access", Some(Aborted)),
+        (307, "cas mismatch", Some(Error)),
+        (429, "cas mismatch", Some(Error)),
     ] {
         let response = HttpResponse {
             status,
             location: None,
-            body: Default::default(),
+            body: body.into(),
         };
         let failure = api.outcome(&cas, &response).expect_err("a failure");
-        assert_eq!(failure.class(), class, "{status}");
+        let actual = classify(OpKind::Cas, failure.class(), &failure.to_string());
+        assert_eq!(actual, class, "{status} {body}");
     }
 }
 
