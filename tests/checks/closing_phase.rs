@@ -359,3 +359,40 @@ fn a_replaced_client_must_answer_within_the_limit() {
         "{unlimited}"
     );
 }
+
+/// Keeps each register in a file of the shared directory, and takes half a second for a write.
+const SLOW_CLIENT: &str = r#"
+import json, os, sys, time
+os.chdir(sys.argv[1])
+print('{"type":"ready"}', flush=True)
+for request in map(json.loads, sys.stdin):
+    key, value = request["key"], request.get("value")
+    if request["f"] == "write":
+        time.sleep(0.5)
+        print(json.dumps(value), file=open(key, "a"), flush=True)
+        print(key, file=open("writes", "a"), flush=True)
+    elif os.path.exists(key):
+        value = json.loads(open(key).readlines()[-1])
+    print(json.dumps({"id": request["id"], "type": "ok", "value": value}), flush=True)
+"#;
+
+#[apply(slow!)]
+fn a_backlog_of_scripted_operations_neither_delays_readiness_nor_outlives_the_history() {
+    require(&[Need::Hosts, Need::Program("python3")]);
+    let system = json!({
+        "name": "slow",
+        "servers": {"start": "sleep 1000", "ready": {"run": "true"}},
+        "clients": {"run": "python3 -S {here}/client.py {shared}"},
+        "workloads": ["register"],
+        "checks": {"quiet": "sh -c 'sleep 1; cp writes earlier; sleep 2; cmp writes earlier'"},
+    });
+    let writes = (1..=40).map(|n| format!("{{at: {n}ms, as: ann, write: {{k{n}: {n}}}}}"));
+    let traffic = Vec::from_iter(writes).join(", ");
+    let workdir = Workdir::new();
+    workdir.write_file("client.py", SLOW_CLIENT);
+    workdir.write_file(
+        "plan.yaml",
+        &format!("version: 1\nsystem: {system}\ncluster: {{servers: 1, clients: [ann]}}\nsettle: 2s\ntraffic: [{traffic}]"),
+    );
+    assert_passes(&workdir.simulate("--seed=1 plan.yaml").json());
+}

@@ -287,7 +287,9 @@ impl Run<'_> {
             length: self.plan.settle,
         };
         self.drain(limit.planned())?;
-        if self.stop_loads()? {
+        // A backlog of operations must not use up the time in which an external system has to become ready.
+        let has_backlog = self.tracker.is_open() && self.plan.system.description().is_some();
+        if self.stop_loads()? || has_backlog {
             limit.from = self.backend.now();
         }
         self.settle(limit)?;

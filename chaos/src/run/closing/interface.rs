@@ -145,7 +145,7 @@ pub enum Request {
         key: Option<Json>,
     },
     EndFinalReads,
-    /// Keeps the further operations of the running clients out of the history.
+    /// Keeps the further operations of the running clients out of the history, and drops those of the plan that are still queued.
     CloseHistory,
     Report(Fact),
     ReportRollCall(RollCall),

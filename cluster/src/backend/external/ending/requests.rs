@@ -116,9 +116,14 @@ impl Executor {
                 }
                 Request::Backdate { id, key } => self.backdate(id, key, journal),
                 Request::EndFinalReads => journal.push(Observation::AllRead),
-                Request::CloseHistory => clients
-                    .iter_mut()
-                    .for_each(|worker| worker.is_recorded = false),
+                Request::CloseHistory => {
+                    for worker in clients.iter_mut() {
+                        worker.is_recorded = false;
+                        if let OpSource::Single(queued) = &mut worker.source {
+                            queued.clear();
+                        }
+                    }
+                }
                 Request::Report(fact) => journal.report(fact),
                 Request::ReportRollCall(record) => {
                     journal.circumstances_mut().roll_call = Some(record)
