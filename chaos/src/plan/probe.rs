@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 
 use super::{AckLatency, Plan, TrafficAction};
+use crate::check::spec::CheckId;
 use crate::workload::{ModelExt, OpKind, Operation, ProbeWrite, Readback, WorkloadSpec};
 
 /// Bounds of the interval between two operations.
@@ -67,7 +68,7 @@ fn shares_data(spec: &WorkloadSpec) -> bool {
 
 /// Whether the services that worked in the run must work after it.
 pub fn has_closing_phase(plan: &Plan) -> bool {
-    !plan.traffic.is_empty() && !plan.expect.omits("settled")
+    !plan.traffic.is_empty() && !plan.expect.omits(CheckId::Settled)
 }
 
 /// The interval between two operations, with which the probe visits each of its `targets` within the resolution.

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use super::{Progress, Run, RunAbort, SHORT_TICK, TimeLimit};
+use crate::check::spec::CheckId;
 use crate::saved::history::micros;
 use crate::saved::record::{Digests, NO_REPLICA, ShardDigests};
 use crate::system::DigestProbe;
@@ -26,7 +27,7 @@ impl<'a> Run<'a> {
         self.operator()?
             .digest
             .as_ref()
-            .filter(|_| !self.plan.expect.omits("converged"))
+            .filter(|_| !self.plan.expect.omits(CheckId::Converged))
     }
 
     /// Compares the digests of a growing cluster's queue. Once the final reads have drained it, it looks like that of a server that

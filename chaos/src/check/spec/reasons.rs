@@ -1,6 +1,6 @@
 //! The table of all reasons for which a check is inconclusive.
 //!
-//! Codes appear in JSON, so a released code never changes. If several doubts cover one check, the reason that comes first
+//! Codes appear in JSON, so a released code never changes. If several disturbances or gaps concern one check, the reason that comes first
 //! in the table is reported.
 
 use paxosctl_judge::txn;

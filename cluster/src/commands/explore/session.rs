@@ -8,6 +8,7 @@ use std::task::Poll;
 use std::thread;
 use std::time::Duration;
 
+use paxosctl_engine::check::spec::CheckId;
 use paxosctl_engine::report::leader_changes;
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::result::{FailureSignature, RunResult, Verdict};
@@ -204,8 +205,8 @@ impl<'a> Session<'a> {
         let starting = self.jobs.iter().filter(|it| it.is_starting()).count();
         let has_room = self.jobs.is_empty()
             || (self.capacity.admits(&self.jobs) && self.storage.has_room(starting + 1));
-        let knows_hang =
-            (self.explorer.report().violations()).any(|finding| finding.check == "settled");
+        let knows_hang = (self.explorer.report().violations())
+            .any(|finding| CheckId::named(&finding.check) == CheckId::Settled);
         if !has_room || (!knows_hang && !self.args.sim && self.capacity.makes_room(&self.jobs)) {
             return None;
         }
