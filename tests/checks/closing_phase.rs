@@ -377,14 +377,14 @@ for request in map(json.loads, sys.stdin):
 "#;
 
 #[apply(slow!)]
-fn a_backlog_of_scripted_operations_neither_delays_readiness_nor_outlives_the_history() {
+fn a_backlog_of_scripted_operations_does_not_run_beside_the_check_commands() {
     require(&[Need::Hosts, Need::Program("python3")]);
     let system = json!({
         "name": "slow",
         "servers": {"start": "sleep 1000", "ready": {"run": "true"}},
         "clients": {"run": "python3 -S {here}/client.py {shared}"},
         "workloads": ["register"],
-        "checks": {"quiet": "sh -c 'sleep 1; cp writes earlier; sleep 2; cmp writes earlier'"},
+        "checks": {"quiet": "sh -c 'sleep 2; cp writes earlier; sleep 2; cmp writes earlier'"},
     });
     let writes = (1..=40).map(|n| format!("{{at: {n}ms, as: ann, write: {{k{n}: {n}}}}}"));
     let traffic = Vec::from_iter(writes).join(", ");
@@ -394,5 +394,8 @@ fn a_backlog_of_scripted_operations_neither_delays_readiness_nor_outlives_the_hi
         "plan.yaml",
         &format!("version: 1\nsystem: {system}\ncluster: {{servers: 1, clients: [ann]}}\nsettle: 2s\ntraffic: [{traffic}]"),
     );
-    assert_passes(&workdir.simulate("--seed=1 plan.yaml").json());
+    let result = (workdir.run(&["run", "--no-shrink", "--report=json", "plan.yaml"])).json();
+    let mut checks = result["checks"].as_array().expect("checks").iter();
+    let quiet = checks.find(|check| check["property"] == "quiet");
+    assert_eq!(quiet.expect("the check")["outcome"], "holds", "{result}");
 }

@@ -287,9 +287,7 @@ impl Run<'_> {
             length: self.plan.settle,
         };
         self.drain(limit.planned())?;
-        // A backlog of operations must not use up the time in which an external system has to become ready.
-        let has_backlog = self.tracker.is_open() && self.plan.system.description().is_some();
-        if self.stop_loads()? || has_backlog {
+        if self.stop_loads()? {
             limit.from = self.backend.now();
         }
         self.settle(limit)?;

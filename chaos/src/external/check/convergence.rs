@@ -1,5 +1,5 @@
-//! The `settled` check: after all faults are healed, the system is ready again within the plan's limit (P4). If the traffic
-//! did not finish in that time, the limit counts from the last response. As many servers as before
+//! The `settled` check: after all faults are healed, the system is ready again within the plan's limit (P4). If a load
+//! had to be stopped because it did not finish in that time, the limit counts from the last response. As many servers as before
 //! the run must also answer the roll call, and every other service must come back.
 
 use std::collections::BTreeSet;
@@ -37,7 +37,7 @@ pub(super) fn check<'c>(context: &'c Context) -> CheckReport<'c> {
     let healed_us = heals.map(|line| line.done_us).fold(healed_us, u64::max);
     let until_us = history.phase(Phase::Settle).unwrap_or(history.end_us);
     // A load that had to be stopped was served until then.
-    let stopped_us = match until_us.saturating_sub(healed_us) >= micros(context.plan.settle) {
+    let stopped_us = match until_us.saturating_sub(healed_us) > micros(context.plan.settle) {
         true => until_us,
         false => healed_us,
     };
