@@ -482,7 +482,8 @@ fn a_replay_stops_for_a_debugger_until_down() {
     let pid = rows.find_map(|row| row.strip_prefix("s1 ")?.split_whitespace().next());
     let status =
         fs::read_to_string(format!("/proc/{}/status", pid.unwrap_or("0"))).unwrap_or_default();
-    workdir.run(&["down"]).expect_code(0);
+    let down = workdir.run(&["down"]);
+    assert!(down.expect_code(0).stderr.contains("is down"));
     assert!(
         status.contains("T (stopped)") && status.contains("TracerPid:\t0"),
         "{status}"

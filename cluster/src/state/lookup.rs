@@ -88,9 +88,10 @@ impl Clusters {
             Some(cluster) => Some(AnyCluster::Chat(Box::new(cluster))),
             None => (self.supervised(name)?).map(|cluster| AnyCluster::Kept(Box::new(cluster))),
         };
-        // A supervisor locks its own directory.
+        // A supervisor locks its own directory, unless it is that of a stopped simulation.
         let is_copy = |cluster: &AnyCluster| {
             cluster.is_current()
+                && !matches!(cluster, AnyCluster::Kept(kept) if kept.is_stopped_simulation)
                 && is_in_use(&self.cluster_dir(name)).is_ok_and(|in_use| !in_use)
                 && cluster.supervisor().is_some()
         };
