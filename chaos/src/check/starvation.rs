@@ -18,13 +18,15 @@ use crate::saved::result::{CheckId, CheckResult, Latency, ReasonCode};
 const QUEUEING_FACTOR: f64 = 2.0;
 
 pub(crate) fn lost_time<'a>(base: &CheckBase<'a>, impact: &dyn FaultImpact) -> LostTime<'a> {
-    let waits = &base.circumstances.cpu_waits;
-    LostTime {
-        waits,
+    let mut lost = LostTime {
+        waits: &base.circumstances.cpu_waits,
         run_us: base.record.end_us,
         fault_delay_us: base.circumstances.fault_delay_us,
-        has_misdirected_fault: !waits.is_empty() && has_misdirected_fault(base, impact),
-    }
+        is_overloaded: false,
+    };
+    lost.is_overloaded =
+        lost.whole_run().share() >= SEVERELY_STARVED_SHARE && !has_misdirected_fault(base, impact);
+    lost
 }
 
 pub(super) fn disturbance<'a>(

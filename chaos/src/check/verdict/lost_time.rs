@@ -22,8 +22,8 @@ pub(crate) struct LostTime<'a> {
     pub run_us: u64,
     /// The longest time by which the machine delayed a fault, if that is notable.
     pub fault_delay_us: Option<u64>,
-    /// Whether the run would be inconclusive on an idle machine too, because a fault was bound to miss.
-    pub has_misdirected_fault: bool,
+    /// Whether the run was starved severely, and had no fault that would have missed on an idle machine too.
+    pub is_overloaded: bool,
 }
 
 impl LostTime<'_> {
@@ -55,10 +55,8 @@ impl LostTime<'_> {
 
     /// The reason that names the machine, if the run was starved severely enough to lack evidence.
     pub(super) fn overload(&self) -> Option<Reason> {
-        let lost = self.whole_run();
-        let is_suspect = lost.share() >= SEVERELY_STARVED_SHARE && !self.has_misdirected_fault;
-        is_suspect.then_some(Reason::Overloaded {
-            waited_us: lost.waited_us,
+        self.is_overloaded.then(|| Reason::Overloaded {
+            waited_us: self.whole_run().waited_us,
             duration_us: self.run_us,
         })
     }
