@@ -180,12 +180,12 @@ impl HttpApi {
             408 | 499 => OpError::Indeterminate(describe("")),
             // The body may name another cause, such as a server that does not lead.
             404 | 409 | 412 if matches!(action, Action::Cas { .. }) => {
-                unclassified(describe(" (cas mismatch)"), true)
+                OpError::unclassified(describe(" (cas mismatch)"), true)
             }
             405 | 429 | 501 | 505 => OpError::Rejected(describe("")),
             // An API may report a refusal or a conflict with any other status of this class.
-            400..=499 => unclassified(describe(""), true),
-            _ if self.args.fails.contains(status) => unclassified(describe(""), false),
+            400..=499 => OpError::unclassified(describe(""), true),
+            _ if self.args.fails.contains(status) => OpError::unclassified(describe(""), false),
             _ => OpError::Indeterminate(describe("")),
         })
     }
@@ -296,15 +296,6 @@ impl Protocol for HttpApi {
             response.map_err(|error| format!("{}: {error}", server.text))?;
         }
         Ok(())
-    }
-}
-
-/// A definite failure whose status does not tell its class.
-fn unclassified(reason: String, keeps_connection: bool) -> OpError {
-    OpError::Relayed {
-        reason,
-        class: None,
-        keeps_connection,
     }
 }
 

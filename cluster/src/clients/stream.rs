@@ -76,10 +76,15 @@ impl OpError {
 
     /// Error for a response that the user's `failed` matcher accepts. The matcher does not tell why the operation failed.
     pub fn matched_failure(action: &Action, reason: String) -> OpError {
+        OpError::unclassified(reason, matches!(action, Action::Cas { .. }))
+    }
+
+    /// Error for a definite failure whose class only its text can tell.
+    pub fn unclassified(reason: String, keeps_connection: bool) -> OpError {
         OpError::Relayed {
             reason,
             class: None,
-            keeps_connection: matches!(action, Action::Cas { .. }),
+            keeps_connection,
         }
     }
 
