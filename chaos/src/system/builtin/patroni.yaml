@@ -15,6 +15,10 @@ needs:
 lists:
   peers: {of: etcd, each: "{name}=http://{name_or_ip}:2380", join: ","}
 
+servers:
+  # `initdb` takes the encoding and the time zone from these. Without a locale, it would choose SQL_ASCII.
+  env: {LANG: C.UTF-8, TZ: UTC}
+
 roles:
   postgres:
     count: 3

@@ -17,6 +17,8 @@ lists:
   hosts: {each: "{name_or_ip}", join: ","}
 
 servers:
+  # `initdb` takes the encoding and the time zone from these. Without a locale, it would choose SQL_ASCII.
+  env: {LANG: C.UTF-8, TZ: UTC}
   # Replicas start from a copy of s1, the first primary.
   after: s1
   prepare: "pg_basebackup --host {s1.name_or_ip} --username postgres --pgdata data --checkpoint fast --no-sync --write-recovery-conf"
