@@ -1,4 +1,4 @@
-//! Begins one execution of a command, and decides what its end means.
+//! Begins one execution of a command, and records its end.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -7,26 +7,23 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use paxosctl_engine::plan::CommandEvent;
 use paxosctl_engine::saved::history::micros;
-use paxosctl_engine::saved::record::{CommandFailure, Fact, FailureKind};
+use paxosctl_engine::saved::record::{CommandFailure, Fact};
 use paxosctl_engine::system::{
     Command, CommandRole, SECONDS_PLACEHOLDER, SHARED_DIR, escape_braces,
 };
 use paxosctl_engine::under_test::{CommandStage, ExitStatus, Observation};
 use paxosctl_engine::workload::{Outcome, Return};
 use paxosctl_hosts::Program;
-use paxosctl_text::message;
 
 use super::Commands;
-use super::junit::Reports;
 use super::load::Turn;
-use super::test_fault::{lacks_program, test_fault};
-use crate::backend::common::output_capture::without_escapes;
 use crate::backend::external::error::StartError;
 use crate::backend::external::faults::Faults;
 use crate::backend::external::host::Exec;
 use crate::backend::external::journal::Journal;
-use crate::backend::external::node_map::{ProcessShare, assertion_files};
+use crate::backend::external::node_map::{NodeMap, ProcessShare, assertion_files};
 use crate::backend::external::nodes::Nodes;
+use crate::backend::external::server::Server;
 use crate::clock::monotonic;
 
 /// Default time limits: of what is repeated during the faults, of any other check or setup, and of what runs until the end.
@@ -37,13 +34,8 @@ pub(super) const NO_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
 const OVERTIME: Duration = Duration::from_secs(2);
 /// A long load that runs for this time has not failed at its start. It is shorter than [`OVERTIME`].
 pub(super) const STEADY_TIME: Duration = Duration::from_millis(1500);
-/// The lines of output that a failure keeps.
-const OUTPUT_LINES: usize = 20;
 /// The number of a repeated command's failures that the history describes, besides its first violation.
 const RECORDED_FAILURES: u64 = 3;
-
-/// A shell's exit codes for a program that is not executable, or not found.
-const SHELL_ERRORS: [i32; 2] = [126, 127];
 
 /// The purpose of an execution.
 #[derive(Debug, Default)]
@@ -52,10 +44,10 @@ pub(super) struct Attempt {
     pub turn: Option<Turn>,
     /// Set if it is an operation of the history.
     pub operation: Option<u64>,
-    /// Whether a final check that does not succeed now is not tried again.
+    /// Whether a command that does not succeed now is not tried again.
     pub is_last: bool,
-    /// For a final check, the JUnit files from before it.
-    pub reports: Option<Reports>,
+    /// Whether it belongs to a round of final checks.
+    pub is_final: bool,
 }
 
 #[derive(Debug)]
@@ -73,7 +65,7 @@ pub(super) struct Execution {
 }
 
 /// The way in which an execution ended.
-enum Ending {
+pub(super) enum Ending {
     Exited(ExitStatus),
     /// It was still running when the load ended.
     Stopped,
@@ -83,12 +75,49 @@ enum Ending {
 }
 
 /// An execution that has ended, or could not begin.
-struct EndedExecution {
-    entry: usize,
-    attempt: Attempt,
-    began: Duration,
-    ending: Ending,
-    output: String,
+pub(super) struct EndedExecution {
+    pub entry: usize,
+    pub attempt: Attempt,
+    pub began: Duration,
+    pub ending: Ending,
+    pub output: String,
+}
+
+/// A command with its placeholders expanded, ready to start in a host.
+pub(super) struct Invocation {
+    run: Command,
+    env: Vec<(OsString, OsString)>,
+    pub timeout: Duration,
+    is_own_host: bool,
+    is_in_image: bool,
+}
+
+impl Invocation {
+    /// Starts the command. Its own variables override `sdk_env`.
+    pub fn start(
+        self,
+        host: &mut Server,
+        map: &NodeMap,
+        sdk_env: &[(OsString, OsString)],
+    ) -> Result<Exec, StartError> {
+        let (is_in_image, env) = (self.is_in_image, [sdk_env, &self.env].concat());
+        let program = host.program(&self.run, is_in_image.then_some(&self.run.0), map)?;
+        let exec = Exec::start(
+            &mut host.sandbox,
+            self.timeout,
+            is_in_image,
+            |stdout, stderr| {
+                let mut program: Program = program(stdout, stderr);
+                (program.env).retain(|(name, _)| env.iter().all(|(own, _)| own != name));
+                program.env.extend(env);
+                if self.is_own_host && (!is_in_image || program.dir == Path::new("/")) {
+                    program.dir = SHARED_DIR.into();
+                }
+                program
+            },
+        );
+        Ok(exec?)
+    }
 }
 
 impl Commands {
@@ -150,8 +179,29 @@ impl Commands {
         nodes: &mut Nodes,
         journal: &Journal,
     ) -> Result<Exec, StartError> {
-        let now = monotonic().saturating_sub(journal.origin());
         let (servers, map) = nodes.all_with_map();
+        let invocation = self.invocation(entry, attempt, map, journal)?;
+        let place = &self.entries[entry].place;
+        let key = (place.host.clone(), place.is_in_image);
+        let sdk_env = self.sdk_env.entry(key).or_insert_with(|| {
+            let mut env = Vec::new();
+            assertion_files::assign_file(&mut env, &place.host, place.is_in_image, map);
+            env
+        });
+        let mut hosts = self.hosts.iter_mut().chain(servers);
+        let lacks_host = || StartError::Description(format!("there is no node {}", place.host));
+        let host = (hosts.find(|host| host.name == place.host)).ok_or_else(lacks_host)?;
+        invocation.start(host, map, sdk_env)
+    }
+
+    pub(super) fn invocation(
+        &self,
+        entry: usize,
+        attempt: &Attempt,
+        map: &NodeMap,
+        journal: &Journal,
+    ) -> Result<Invocation, StartError> {
+        let now = monotonic().saturating_sub(journal.origin());
         let (command, place) = (&self.entries[entry].command, &self.entries[entry].place);
         let seconds = (self.planned_end.saturating_sub(now) + OVERTIME).as_secs_f64();
         let seconds = seconds.round().to_string();
@@ -170,38 +220,24 @@ impl Commands {
             *program = map.description.program(program);
         }
         let run = Command(args.iter().map(|arg| escape_braces(arg)).collect());
-        let key = (place.host.clone(), place.is_in_image);
-        let sdk_env = self.sdk_env.entry(key).or_insert_with(|| {
-            let mut env = Vec::new();
-            assertion_files::assign_file(&mut env, &place.host, place.is_in_image, map);
-            env
-        });
-        let mut env: Vec<(OsString, OsString)> = sdk_env.clone();
+        let mut env: Vec<(OsString, OsString)> = Vec::new();
         for (name, text) in &command.settings.env {
             env.push((name.into(), fill(text)?.into()));
         }
         let timeout = command.settings.timeout.unwrap_or(match &command.role {
             CommandRole::Load => REPEATED_TIMEOUT,
-            CommandRole::Check(_) if attempt.reports.is_none() => REPEATED_TIMEOUT,
+            CommandRole::Check(_) if !attempt.is_final => REPEATED_TIMEOUT,
             CommandRole::LongLoad | CommandRole::Anytime => NO_TIMEOUT,
             role if role.is_driver() => NO_TIMEOUT,
             _ => SINGLE_TIMEOUT,
         });
-        let mut hosts = self.hosts.iter_mut().chain(servers);
-        let lacks_host = || StartError::Description(format!("there is no node {}", place.host));
-        let host = (hosts.find(|host| host.name == place.host)).ok_or_else(lacks_host)?;
-        let program = host.program(&run, place.is_in_image.then_some(&run.0), map)?;
-        let is_in_image = place.is_in_image;
-        let exec = Exec::start(&mut host.sandbox, timeout, is_in_image, |stdout, stderr| {
-            let mut program: Program = program(stdout, stderr);
-            (program.env).retain(|(name, _)| env.iter().all(|(own, _)| own != name));
-            program.env.extend(env);
-            if is_own_host && (!is_in_image || program.dir == Path::new("/")) {
-                program.dir = SHARED_DIR.into();
-            }
-            program
-        });
-        Ok(exec?)
+        Ok(Invocation {
+            run,
+            env,
+            timeout,
+            is_own_host,
+            is_in_image: place.is_in_image,
+        })
     }
 
     /// Ends the executions that have exited, are to be cut short, or have lost their node.
@@ -326,18 +362,20 @@ impl Commands {
         }
         entry.ended_at = now;
         entry.last_success = failure.is_none().then_some(began);
-        let is_final = attempt.reports.is_some();
+        if attempt.is_final {
+            return self.end_check(ended, failure, nodes, journal);
+        }
         let is_recovering = matches!(stage, Some((CommandStage::Recovery, _)));
         let Some(failure) = failure else {
             entry.tally.successes += 1;
-            entry.tally.has_final_success |= is_final || (is_recovering && entry.role().is_load());
-            entry.is_done |= is_final || !entry.role().is_continuous();
+            entry.tally.has_final_success |= is_recovering && entry.role().is_load();
+            entry.is_done |= !entry.role().is_continuous();
             return;
         };
         let is_decisive = failure.is_decisive();
         let had_same_kind = (entry.tally.last_failure.iter()).any(|last| last.kind == failure.kind);
         let is_recorded =
-            entry.tally.failures < RECORDED_FAILURES || is_final || (is_decisive && !had_same_kind);
+            entry.tally.failures < RECORDED_FAILURES || (is_decisive && !had_same_kind);
         entry.tally.failures += 1;
         entry.tally.last_failure = Some(failure.clone());
         entry.is_done |= attempt.is_last || (is_decisive && attempt.turn.is_none());
@@ -348,72 +386,5 @@ impl Commands {
         if is_recorded {
             journal.report(Fact::CommandFailure(failure));
         }
-    }
-
-    /// `None` for a success.
-    fn describe_failure(
-        &self,
-        ended: &EndedExecution,
-        nodes: &Nodes,
-        journal: &Journal,
-    ) -> Option<CommandFailure> {
-        let (attempt, ending, output) = (&ended.attempt, &ended.ending, &ended.output);
-        let command = &self.entries[ended.entry].command;
-        // A check may succeed only because a program that it runs has printed nothing.
-        let is_vacuous =
-            matches!(command.role, CommandRole::Check(_)) && output.lines().any(lacks_program);
-        if matches!(ending, Ending::Exited(ExitStatus::Code(0))) && !is_vacuous {
-            return None;
-        }
-        let output = String::from_utf8_lossy(&without_escapes(output.as_bytes())).into_owned();
-        let mut lines = Vec::from_iter(output.lines().filter(|line| !line.trim().is_empty()));
-        let hint = match ending {
-            Ending::Exited(status) => {
-                test_fault(command, &nodes.description().here, status, &lines)
-            }
-            _ => None,
-        };
-        let (kind, status) = match ending {
-            Ending::Stopped => (FailureKind::Undecided, "stopped at the end".to_owned()),
-            Ending::Cut(reason) => (FailureKind::Undecided, reason.to_string()),
-            Ending::NotStarted(error) => (FailureKind::NotStarted, crate::redact::mask(error)),
-            Ending::Exited(status) if hint.is_some() => {
-                lines.extend(hint.as_deref());
-                (FailureKind::NotStarted, status.to_string())
-            }
-            Ending::Exited(status) => {
-                let kind = meaning(&command.role, status, attempt.is_last);
-                (kind, status.to_string())
-            }
-        };
-        let last_lines = &lines[lines.len().saturating_sub(OUTPUT_LINES)..];
-        let reports = attempt.reports.as_ref();
-        Some(CommandFailure {
-            name: command.name.clone(),
-            kind,
-            began_us: micros(ended.began.saturating_sub(journal.origin())),
-            status,
-            output: last_lines.iter().map(|line| message(line)).collect(),
-            failed_tests: reports.map(Reports::failed_tests).unwrap_or_default(),
-        })
-    }
-}
-
-/// The meaning of an exit other than with 0. `is_last` says whether a check's retries are over.
-fn meaning(role: &CommandRole, status: &ExitStatus, is_last: bool) -> FailureKind {
-    let is_among = |codes: &[i32]| matches!(status, ExitStatus::Code(code) if codes.contains(code));
-    match role {
-        _ if is_among(&SHELL_ERRORS) => FailureKind::NotStarted,
-        CommandRole::Check(rules) => {
-            if !rules.violating_codes.is_empty() && !is_among(&rules.violating_codes) {
-                FailureKind::Undecided
-            } else if is_last || rules.is_continuous || !rules.retries {
-                FailureKind::Violation
-            } else {
-                FailureKind::Failed
-            }
-        }
-        role if role.is_judged() => FailureKind::Violation,
-        _ => FailureKind::Failed,
     }
 }

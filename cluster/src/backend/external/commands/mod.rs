@@ -1,13 +1,15 @@
 //! Runs a description's own commands: the setup, the load and the checks, or an Antithesis test template.
 //!
 //! Every command is an [`Entry`], and every execution is begun and ended in `execution`. `load` decides what runs during
-//! the faults, and `stages` what runs before and after them. docs/commands.md gives the rules.
+//! the faults, `stages` what runs before and after them, and `checks` runs the final checks. docs/commands.md gives the rules.
 
+mod checks;
 mod execution;
 mod failure_rate;
 mod hosts;
 mod junit;
 mod load;
+mod outcome;
 mod quiet_requests;
 mod stages;
 mod templates;
@@ -35,6 +37,7 @@ use super::server::Server;
 use crate::backend::common::output_capture::OutputLog;
 use crate::backend::common::programs::is_program;
 use crate::process::trial;
+use checks::Checks;
 use execution::Execution;
 use failure_rate::FailureRate;
 use hosts::Place;
@@ -62,6 +65,7 @@ pub(super) struct Commands {
     next_serial: Option<usize>,
     serial_due: Duration,
     answers: Answers,
+    checks: Checks,
     quiet_requests: QuietRequests,
     /// The variables of Antithesis's SDKs, by host and by whether they are for its image. All of a host's commands append to one file.
     sdk_env: BTreeMap<(String, bool), Vec<(OsString, OsString)>>,

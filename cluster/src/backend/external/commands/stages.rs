@@ -1,4 +1,4 @@
-//! The commands before and after the faults: the setup, the load's recovery and end, and the final checks.
+//! The commands before and after the faults: the setup, the load's recovery and end, and the order of the stages.
 
 use std::time::Duration;
 
@@ -11,7 +11,6 @@ use paxosctl_text::sanitize;
 
 use super::Commands;
 use super::execution::{Attempt, STEADY_TIME};
-use super::junit::Reports;
 use super::load::{FAILURE_DELAY, GRACE};
 use crate::backend::external::faults::Faults;
 use crate::backend::external::journal::Journal;
@@ -19,7 +18,7 @@ use crate::backend::external::nodes::Nodes;
 use crate::clock::monotonic;
 
 /// The longest pause between two attempts, which grows with the time already spent.
-const MAX_PAUSE: Duration = Duration::from_secs(2);
+pub(super) const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// The time that a long load has to end after SIGINT, and to write its results.
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -61,7 +60,7 @@ impl Commands {
                 self.recover_load(since, is_late, are_members_able, nodes, journal)
             }
             CommandStage::Stop => self.stop_load(is_late, nodes),
-            CommandStage::Checks => self.run_final_checks(since, is_late, nodes, journal),
+            CommandStage::Checks => self.advance_checks(since, is_late, nodes, journal),
         };
         self.note_disk_faults(faults);
         awaited
@@ -84,23 +83,12 @@ impl Commands {
                 }
             }
             CommandStage::Stop => {}
-            CommandStage::Checks => {
-                let has_load_worked = self.has_load_worked(nodes);
-                for entry in &mut self.entries {
-                    let is_final = match entry.role() {
-                        // One that has found a violation during the faults is decided.
-                        CommandRole::Check(_) => !entry.is_done,
-                        CommandRole::Finally => !self.summary.has_cut_driver,
-                        role => *role == CommandRole::Eventually,
-                    };
-                    entry.is_done = !is_final || !has_load_worked;
-                }
-            }
+            CommandStage::Checks => self.begin_checks(nodes),
         }
     }
 
     /// Whether the system is ready and serves the load, so that a failing check shows more than that it does not.
-    fn has_load_worked(&self, nodes: &Nodes) -> bool {
+    pub(super) fn has_load_worked(&self, nodes: &Nodes) -> bool {
         let is_answered = self.summary.answered_us.is_some() || !self.summary.is_traffic_observed;
         !nodes.is_settling()
             && self.entries.iter().all(|entry| match entry.role() {
@@ -250,51 +238,5 @@ impl Commands {
             None => (nodes.node_mut(&name).into_iter())
                 .for_each(|node| node.sandbox.host.signal(pid, Signal::SIGINT)),
         }
-    }
-
-    /// Runs one check at a time. Each has its first attempt before any is retried.
-    fn run_final_checks(
-        &mut self,
-        since: Duration,
-        is_late: bool,
-        nodes: &mut Nodes,
-        journal: &mut Journal,
-    ) -> Option<String> {
-        let now = monotonic();
-        let awaited = |index: usize| {
-            let tally = &self.entries[index].tally;
-            let failure = tally
-                .last_failure
-                .as_ref()
-                .filter(|_| tally.has_final_attempt);
-            let failure = failure.map(|last| format!(", which failed with {}", last.summary()));
-            sanitize(&format!(
-                "the check {}{}",
-                tally.name,
-                failure.unwrap_or_default()
-            ))
-        };
-        if let Some(execution) = self.running.first() {
-            return Some(awaited(execution.entry));
-        }
-        let pause = ((now - since) / 4).clamp(2 * FAILURE_DELAY, MAX_PAUSE);
-        let open = (0..)
-            .zip(&self.entries)
-            .filter(|(_, entry)| !entry.is_done && self.is_host_up(&entry.place.host, nodes));
-        let (index, entry) =
-            open.min_by_key(|(_, entry)| entry.tally.has_final_attempt.then_some(entry.ended_at))?;
-        let awaited = awaited(index);
-        if !entry.tally.has_final_attempt || is_late || now >= entry.ended_at + pause {
-            let is_confirmed = entry.is_expected_to_fail && now >= since + GRACE;
-            let is_retried = matches!(entry.role(), CommandRole::Check(_));
-            let attempt = Attempt {
-                is_last: is_late || is_confirmed || !is_retried,
-                reports: Some(Reports::list(&nodes.map().shared_dir())),
-                ..Attempt::default()
-            };
-            self.entries[index].tally.has_final_attempt = true;
-            self.launch(index, attempt, nodes, journal);
-        }
-        Some(awaited)
     }
 }

@@ -1,0 +1,89 @@
+//! Decides what the end of an execution means: a success, a failure, a violation, or a fault of the test.
+
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::record::{CommandFailure, FailureKind};
+use paxosctl_engine::system::CommandRole;
+use paxosctl_engine::under_test::ExitStatus;
+use paxosctl_text::message;
+
+use super::Commands;
+use super::execution::{EndedExecution, Ending};
+use super::junit::Reports;
+use super::test_fault::{lacks_program, test_fault};
+use crate::backend::common::output_capture::without_escapes;
+use crate::backend::external::journal::Journal;
+use crate::backend::external::nodes::Nodes;
+
+/// The lines of output that a failure keeps.
+const OUTPUT_LINES: usize = 20;
+/// A shell's exit codes for a program that is not executable, or not found.
+const SHELL_ERRORS: [i32; 2] = [126, 127];
+
+impl Commands {
+    /// `None` for a success.
+    pub(super) fn describe_failure(
+        &self,
+        ended: &EndedExecution,
+        nodes: &Nodes,
+        journal: &Journal,
+    ) -> Option<CommandFailure> {
+        let (attempt, ending, output) = (&ended.attempt, &ended.ending, &ended.output);
+        let command = &self.entries[ended.entry].command;
+        // A check may succeed only because a program that it runs has printed nothing.
+        let is_vacuous =
+            matches!(command.role, CommandRole::Check(_)) && output.lines().any(lacks_program);
+        if matches!(ending, Ending::Exited(ExitStatus::Code(0))) && !is_vacuous {
+            return None;
+        }
+        let output = String::from_utf8_lossy(&without_escapes(output.as_bytes())).into_owned();
+        let mut lines = Vec::from_iter(output.lines().filter(|line| !line.trim().is_empty()));
+        let hint = match ending {
+            Ending::Exited(status) => {
+                test_fault(command, &nodes.description().here, status, &lines)
+            }
+            _ => None,
+        };
+        let (kind, status) = match ending {
+            Ending::Stopped => (FailureKind::Undecided, "stopped at the end".to_owned()),
+            Ending::Cut(reason) => (FailureKind::Undecided, reason.to_string()),
+            Ending::NotStarted(error) => (FailureKind::NotStarted, crate::redact::mask(error)),
+            Ending::Exited(status) if hint.is_some() => {
+                lines.extend(hint.as_deref());
+                (FailureKind::NotStarted, status.to_string())
+            }
+            Ending::Exited(status) => {
+                let kind = meaning(&command.role, status, attempt.is_last);
+                (kind, status.to_string())
+            }
+        };
+        let last_lines = &lines[lines.len().saturating_sub(OUTPUT_LINES)..];
+        let reports = self.checks.reports.as_ref().filter(|_| attempt.is_final);
+        Some(CommandFailure {
+            name: command.name.clone(),
+            kind,
+            began_us: micros(ended.began.saturating_sub(journal.origin())),
+            status,
+            output: last_lines.iter().map(|line| message(line)).collect(),
+            failed_tests: reports.map(Reports::failed_tests).unwrap_or_default(),
+        })
+    }
+}
+
+/// The meaning of an exit other than with 0. `is_last` says whether a check's retries are over.
+fn meaning(role: &CommandRole, status: &ExitStatus, is_last: bool) -> FailureKind {
+    let is_among = |codes: &[i32]| matches!(status, ExitStatus::Code(code) if codes.contains(code));
+    match role {
+        _ if is_among(&SHELL_ERRORS) => FailureKind::NotStarted,
+        CommandRole::Check(rules) => {
+            if !rules.violating_codes.is_empty() && !is_among(&rules.violating_codes) {
+                FailureKind::Undecided
+            } else if is_last || rules.is_continuous || !rules.retries {
+                FailureKind::Violation
+            } else {
+                FailureKind::Failed
+            }
+        }
+        role if role.is_judged() => FailureKind::Violation,
+        _ => FailureKind::Failed,
+    }
+}
