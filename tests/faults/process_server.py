@@ -109,8 +109,8 @@ for name in sys.argv[1:]:
         signal.signal(signal.SIGTERM, lambda *_: {}["state"])
     elif name == "panic_at_stop":
         signal.signal(signal.SIGTERM, panic_like_go)
-    elif name == "abort_without_s1":
-        is_first = socket.gethostname() == "s1"
+    elif name == "abort_without_s2":
+        is_first = socket.gethostname() == "s2"
         signal.signal(signal.SIGTERM, lambda *_: os._exit(0) if is_first else os.abort())
     elif name == "interrupt_at_stop":
         signal.signal(signal.SIGTERM, signal.default_int_handler)

@@ -80,7 +80,7 @@ fn a_wrapper_hides_no_exception_at_a_stop_and_a_lost_peer_excuses_an_abort() {
             );
             assert_crashes(&run(&start, 0.5, ""), "panic: closed");
         }
-        let result = run("'SERVER abort_without_s1'", 0.5, "cluster: {servers: 2}");
+        let result = run("'SERVER abort_without_s2'", 0.5, "cluster: {servers: 2}");
         assert!(nodes_alive(&result).contains("holds"), "{result}");
     });
 }

@@ -155,8 +155,8 @@ impl SidecarLifetime {
     ];
 }
 
-/// The state that a node must reach before a dependent node starts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// The state that a node must reach before a dependent node starts. The stricter condition is the greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StartCondition {
     Started,

@@ -1,5 +1,6 @@
 //! The system under test: the built-in chat, or an external system defined by a description.
 
+mod address_use;
 mod builtin;
 mod claim;
 mod client_access;
@@ -13,6 +14,9 @@ mod list_scope;
 mod maelstrom;
 mod node_options;
 mod operator;
+mod order;
+#[cfg(test)]
+mod order_tests;
 mod overrides;
 mod parts;
 pub(crate) mod paths;
@@ -50,6 +54,7 @@ pub use node_options::{HealthTiming, Hook, LocalImage, NodeOptions, PublishedPor
 pub use operator::{
     DigestProbe, JOIN_PLACEHOLDER, Membership, Operator, OperatorAction, Rejoin, SafeTarget,
 };
+pub use order::{Dependency, DependencyOrder, EarlySetup};
 pub(crate) use overrides::DROPPED_ARGUMENTS;
 pub use overrides::UnmarkedProgram;
 pub use parts::Part;

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::{
-    ALL_SERVERS, ClientAccess, Command, Description, ListScope, Membership, Overrides, Role,
-    SafeTarget, ServerNames, StartCondition,
+    ALL_SERVERS, ClientAccess, Command, CommandRole, Description, ListScope, Membership, Overrides,
+    Role, SafeTarget, ServerNames, StartCondition,
 };
 use crate::fault::KINDS;
 
@@ -182,6 +182,16 @@ impl EmbeddedPart {
         let sidecars = part.sidecars.values_mut().map(|own| &mut own.settings);
         for settings in part.only.values_mut().chain(sidecars) {
             renaming.dependencies(settings);
+        }
+        // The setup of a part runs as soon as the part is ready.
+        for command in &mut part.commands.named {
+            let after = &mut command.settings.after;
+            for name in after.iter_mut() {
+                *name = renaming.roles.get(name).unwrap_or(name).clone();
+            }
+            if after.is_empty() && command.role == CommandRole::Setup {
+                after.extend(part.server_groups.iter().map(|role| role.name.clone()));
+            }
         }
         // Only a cluster without roles can grow.
         let operator = &mut part.operator;

@@ -37,6 +37,9 @@ pub struct CommandSettings {
     /// The server or sidecar in which it runs, and in whose image, instead of the commands' own host.
     pub node: Option<String>,
     pub timeout: Option<Duration>,
+    /// For a setup command, the roles, servers and sidecars that it waits for. If there are none, it waits for all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub after: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

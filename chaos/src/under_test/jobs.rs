@@ -56,7 +56,7 @@ impl RunningAction {
             let part = if number > 0 && matches!(action, Action::Step { .. }) {
                 Part::Queued(part)
             } else {
-                Part::Running(backend.begin_action(&part)?)
+                Part::Running(backend.begin_part(&part, action)?)
             };
             parts.push((node.clone(), part));
         }

@@ -87,6 +87,12 @@ pub trait Backend {
         None
     }
 
+    /// Like [`Backend::begin_action`], for one node's `part` of an action. A backend whose nodes depend on each other lets the
+    /// part wait for others of the `whole`.
+    fn begin_part(&mut self, part: &Action, _whole: &Action) -> Option<JobId> {
+        self.begin_action(part)
+    }
+
     /// Advances an action without waiting. Returns its changes once it has ended, at the latest by the backend's own timeout.
     fn poll_action(&mut self, _job: JobId) -> Option<Vec<NodeChange>> {
         None

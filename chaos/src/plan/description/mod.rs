@@ -27,7 +27,7 @@ mod support;
 mod survives;
 mod test_commands;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use access_overrides::check_access_keys;
@@ -58,8 +58,8 @@ use crate::plan::raw::{RawCrash, RawDescription, RawEntry, RawList, entries, is_
 use crate::plan::reader::Reader;
 use crate::plan::yaml::{Content, YamlNode};
 use crate::system::{
-    ALL_SERVERS, Command, CrashSettings, Description, LeaderProbe, ListScope, ListTemplate,
-    Overrides, RequiredProgram, ServerSpec,
+    ALL_SERVERS, Command, CrashSettings, DependencyOrder, Description, LeaderProbe, ListScope,
+    ListTemplate, Overrides, RequiredProgram, ServerSpec,
 };
 
 pub(super) use claims::{read_claim, read_model, suggest_level};
@@ -437,36 +437,8 @@ fn check_start_cycles(
     entry: Option<RawEntry>,
     servers: u16,
 ) {
-    let all = (1..=servers).map(|n| format!("s{n}"));
-    let layout = description.layout(servers);
-    let members = |node: &String| {
-        layout
-            .find(node)
-            .map_or(vec![node.clone()], |role| role.servers.clone())
-    };
-    let nodes = all.clone().chain(description.sidecars.keys().cloned());
-    let dependencies: BTreeMap<String, Vec<String>> = nodes
-        .map(|node| {
-            let spec = description.server_spec(&node);
-            let others = spec
-                .dependencies()
-                .flat_map(|(other, _)| members(other))
-                .collect();
-            (node, others)
-        })
-        .collect();
-    let waits_for_itself = |first: &String| {
-        let (mut open, mut awaited) = (vec![first.clone()], BTreeSet::new());
-        while let Some(node) = open.pop() {
-            let others = dependencies.get(&node).into_iter().flatten().cloned();
-            open.extend(others.filter(|other| awaited.insert(other.clone())));
-        }
-        awaited.contains(first)
-    };
-    let first = all
-        .chain(description.sidecars.keys().cloned())
-        .find(waits_for_itself);
-    if let (Some(server), Some(entry)) = (first, entry) {
+    let order = DependencyOrder::new(description, servers);
+    if let (Some(server), Some(entry)) = (order.cycle(), entry) {
         let message = format!("{server} is part of a cycle of start dependencies");
         let help = "remove `after` from one node of the cycle";
         reader.error(entry.key.span, message, help);

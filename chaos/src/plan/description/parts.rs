@@ -14,7 +14,7 @@ use super::server_spec::read_overrides;
 use crate::plan::raw::{RawDescription, RawEntry, RawOverrides, entries, entry_of};
 use crate::plan::reader::Reader;
 use crate::plan::yaml::YamlNode;
-use crate::system::{Description, EmbeddedPart, Part, ReadinessProbe, StartCondition, part_role};
+use crate::system::{Description, EmbeddedPart, Part, StartCondition, part_role};
 use crate::units;
 
 /// The keys that say how a whole system is tested. A part does not inherit them, and a role cannot have them.
@@ -186,9 +186,6 @@ pub(super) fn embed_parts(
         if are_parts_first && spec.dependencies().next().is_none() {
             let ready = |role: &String| (role.clone(), StartCondition::Ready);
             own.waits_for = part_roles.iter().map(ready).collect();
-        }
-        if spec.ready.is_empty() && spec.container.image.is_none() {
-            own.ready = Some(vec![ReadinessProbe::Listens]);
         }
     }
     description.embed(embedded);

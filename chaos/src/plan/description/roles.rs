@@ -273,15 +273,13 @@ pub(super) fn check_roles(
             continue;
         };
         let spec = Overrides::from(description.server_spec(&role.name));
-        let given = [spec.start.is_some(), spec.ready.is_some()];
         let is_optional = source != ServerSource::Roles || spec.container.image.is_some();
-        for ((key, help), is_given) in REQUIRED_KEYS.into_iter().zip(given) {
-            // A value with errors was reported already.
-            let is_written = keys.get(key).is_some() || keys.meant.contains(&key);
-            if !is_given && !is_written && !is_optional {
-                let message = format!("`{key}` is missing in the role `{}`", role.name);
-                reader.error(entry.key.span, message, help);
-            }
+        let [(key, help), _] = REQUIRED_KEYS;
+        // A value with errors was reported already.
+        let is_written = keys.get(key).is_some() || keys.meant.contains(&key);
+        if spec.start.is_none() && !is_written && !is_optional {
+            let message = format!("`{key}` is missing in the role `{}`", role.name);
+            reader.error(entry.key.span, message, help);
         }
         let mut described = declared_roles.iter().filter(|own| own.source.is_some());
         if described

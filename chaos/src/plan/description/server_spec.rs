@@ -97,7 +97,11 @@ pub(super) fn reject_per_server_keys(reader: &mut Reader, key_map: &KeyMap) {
 }
 
 /// Parses the scalar form of `after`: a server, a sidecar or a role.
-fn awaited_node(reader: &mut Reader, entry: RawEntry, known: &PlaceholderScope) -> Option<String> {
+pub(super) fn awaited_node(
+    reader: &mut Reader,
+    entry: RawEntry,
+    known: &PlaceholderScope,
+) -> Option<String> {
     let name = reader.text(entry)?.trim();
     if known
         .roles

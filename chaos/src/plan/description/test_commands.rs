@@ -4,7 +4,7 @@ use super::commands::read_command;
 use super::container::read_container;
 use super::placeholders::PlaceholderScope;
 use super::scope::{Implied, UseScope};
-use super::server_spec::{DEFAULT_READY_TIMEOUT, read_env};
+use super::server_spec::{DEFAULT_READY_TIMEOUT, awaited_node, read_env};
 use crate::check::spec::check_title;
 use crate::plan::error::suggest_or_list;
 use crate::plan::raw::{KeyMap, RawDescription, RawEntry, RawOverrides, entries};
@@ -139,7 +139,7 @@ fn test_command(
             &["run", "long"]
         }
         "checks" => &["run", "retry", "during", "violates"],
-        _ => &["run"],
+        _ => &["run", "after"],
     };
     let is_name_char = |ch: char| ch.is_ascii_alphanumeric() || "-_.".contains(ch);
     let problem = if name.is_empty() || !name.chars().all(is_name_char) {
@@ -232,6 +232,9 @@ fn read_settings(reader: &mut Reader, keys: KeyMap, known: &PlaceholderScope) ->
         container: read_container(reader, &raw, known),
         node: node.and_then(|entry| command_node(reader, entry, known)),
         timeout: reader.positive_duration(timeout),
+        after: reader.each_scalar(raw.after, |reader, entry| {
+            awaited_node(reader, entry, known)
+        }),
     }
 }
 

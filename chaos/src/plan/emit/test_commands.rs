@@ -55,4 +55,8 @@ fn put_settings(map: &mut YamlMap, settings: &CommandSettings) {
     map.append(&container_map(&settings.container));
     map.put_some("in", settings.node.as_deref().map(quoted));
     map.put_some("timeout", settings.timeout.map(format_duration));
+    if !settings.after.is_empty() {
+        let names = Vec::from_iter(settings.after.iter().map(|name| quoted(name)));
+        map.put("after", format!("[{}]", names.join(", ")));
+    }
 }

@@ -89,6 +89,19 @@ impl ExternalBackend {
         Some(begun.unwrap_or_else(|change| Job::done(node, change)))
     }
 
+    /// Begins a start or a stop that has waited for its turn.
+    pub(super) fn begin_queued_job(&mut self, action: &Action) -> Option<Job> {
+        self.note_fault();
+        let name = action.nodes()?.first()?;
+        let (node, process) = split_name(name);
+        if matches!(action, Action::Stop { .. }) && !self.nodes.node_mut(node)?.is_up(process) {
+            // It has counted as down since the stop began, so an exit meanwhile completes the stop.
+            self.lifecycle.allowed_exits_mut().cancel(name);
+            return Some(Job::exit(name, monotonic()));
+        }
+        self.begin_job(action)
+    }
+
     /// Signals a node. Returns the change instead if there is nothing to wait for.
     fn begin_exit(&mut self, node: &str, is_graceful: bool) -> Result<Job, NodeChange> {
         let exited = self.lifecycle.allowed_exits_mut().cancel(node);
@@ -153,7 +166,10 @@ impl ExternalBackend {
         let earlier_holds = self.triggers.take_holds(node);
         let server = self.nodes.node_mut(node).expect("it was found above");
         if is_graceful {
-            server.stop(process);
+            match process {
+                Some(_) => server.stop(process),
+                None => server.shut_down(),
+            }
             drop(earlier_holds);
             self.triggers.release_threads(node);
         } else {

@@ -14,13 +14,13 @@ use paxosctl_engine::workload::{Model, Operation, Outcome, Return};
 use paxosctl_hosts::{DiskSnapshot, Recording, remove_all};
 use paxosctl_text::message;
 
-use super::ExternalBackend;
 use super::client::CLIENT_TIMEOUT;
 use super::error::StartError;
 use super::monitors::{LogMarks, unrecorded_file};
 use super::node_map::{NodeMap, ProcessShare, READER};
 use super::nodes::Policies;
 use super::startup_progress::{NotReadyInfo, ProgressReporter};
+use super::{ExternalBackend, InitialData};
 use crate::clock::monotonic;
 use crate::interrupt::Interrupt;
 use crate::private_fs;
@@ -81,8 +81,13 @@ impl SmokeCluster {
             },
             ..plan.clone()
         };
+        let mut system = ExternalBackend::create_hosts(&plan, description, dir, 1, interrupt)?;
+        // Some servers cannot start before these commands have run.
+        if !system.nodes.order().setups().is_empty() {
+            system.commands.prepare(&plan, 1, &mut system.nodes)?;
+        }
         Ok(SmokeCluster {
-            system: ExternalBackend::create_hosts(&plan, description, dir, 1, interrupt)?,
+            system,
             client: CLIENT,
             next_id: 1,
             died: Vec::new(),
@@ -283,7 +288,8 @@ impl SmokeCluster {
     ) -> Result<(), StartError> {
         let mut report = |_: Duration, late: &[NotReadyInfo]| report(late);
         let mut progress = ProgressReporter::new(report_after, &mut report);
-        self.system.start_servers(Policies::Apply, &mut progress)?;
+        self.system
+            .start_servers(Policies::Apply, InitialData::Empty, &mut progress)?;
         self.system.run_once_ready(&mut progress)?;
         self.system.journal.begin(monotonic());
         Ok(())
@@ -297,7 +303,8 @@ impl SmokeCluster {
         let mut silent = |_: Duration, _: &[NotReadyInfo]| {};
         let mut progress = ProgressReporter::new(Duration::MAX, &mut silent);
         (self.system.nodes.servers_mut().iter_mut()).for_each(|server| server.ready_at = None);
-        self.system.start_servers(Policies::Ignore, &mut progress)?;
+        self.system
+            .start_servers(Policies::Ignore, InitialData::Lived, &mut progress)?;
         (self.system.nodes.servers_mut().iter_mut())
             .for_each(|server| server.ready_at = Some(monotonic()));
         self.system.journal.begin(self.system.journal.origin());

@@ -15,6 +15,7 @@ use paxosctl_engine::workload::{ModelExt, SessionState};
 use super::ExternalBackend;
 use super::faults::{require_names, survey_changed_clocks, survey_initial_skews};
 use super::leaders::is_answered_by_tracker;
+use super::lifecycle::{JobStage, Turn};
 use super::server::Server;
 use super::triggers::{is_triggered, trigger_hint};
 use crate::process::wait::{ProcessMonitor, not_started};
@@ -44,13 +45,25 @@ impl Backend for ExternalBackend {
     }
 
     fn begin_action(&mut self, action: &Action) -> Option<JobId> {
+        self.begin_part(action, action)
+    }
+
+    fn begin_part(&mut self, part: &Action, whole: &Action) -> Option<JobId> {
         self.note_fault();
         paxosctl_sim::guest::tick();
-        let job = self.begin_job(action)?;
-        Some(self.lifecycle.add_job(job))
+        let stage = match Turn::new(part, whole, &self.nodes) {
+            Some(turn) => JobStage::Queued(turn),
+            None => JobStage::Running(self.begin_job(part)?),
+        };
+        Some(self.lifecycle.add_job(part.clone(), stage))
     }
 
     fn poll_action(&mut self, id: JobId) -> Option<Vec<NodeChange>> {
+        if let Some(action) = self.lifecycle.due_action(id, &self.nodes) {
+            let job = self.begin_queued_job(&action);
+            let job = job.expect("only starts and stops of nodes are queued");
+            self.lifecycle.run_job(id, action, job);
+        }
         self.lifecycle.poll_job(
             id,
             &mut self.nodes,

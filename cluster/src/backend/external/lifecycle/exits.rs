@@ -1,28 +1,19 @@
 //! Classifies the exits of the servers' processes, and reports those that nothing explains.
 
-use std::time::Duration;
-
 use paxosctl_engine::crash_report::Crash;
-use paxosctl_engine::name::server_of;
-use paxosctl_engine::saved::record::{Circumstances, ProcessCrash};
-use paxosctl_engine::under_test::{ExitStatus, Observation};
+use paxosctl_engine::saved::record::ProcessCrash;
+use paxosctl_engine::under_test::Observation;
 
 use super::Lifecycle;
 use crate::backend::external::faults::Faults;
 use crate::backend::external::journal::Journal;
 use crate::backend::external::monitors::Monitors;
 use crate::backend::external::nodes::Nodes;
-use crate::backend::external::server::{Server, UnexpectedExit};
-use crate::clock::monotonic;
-use crate::interrupt::Interrupt;
+use crate::backend::external::server::UnexpectedExit;
 use crate::redact::mask;
 
 /// The crashes of child processes that a run records. A server may lose a child with every request.
 const MAX_CHILD_CRASHES: usize = 50;
-
-/// The longest wait for the servers' exits at the end of a run, and the polling interval meanwhile.
-const FINAL_STOP_TIMEOUT: Duration = Duration::from_secs(1);
-const FINAL_STOP_TICK: Duration = Duration::from_millis(5);
 
 impl Lifecycle {
     pub fn collect_exits(
@@ -74,65 +65,6 @@ impl Lifecycle {
                     journal.circumstances_mut().child_crashes.extend(crash);
                 }
             }
-        }
-    }
-
-    /// Stops all servers together, and waits briefly for their exits. Only their crashes enter the run's circumstances.
-    pub fn stop_servers(
-        &mut self,
-        circumstances: &mut Circumstances,
-        nodes: &mut Nodes,
-        faults: &mut Faults,
-        monitors: &mut Monitors,
-        journal: &mut Journal,
-        interrupt: &Interrupt,
-    ) {
-        let (end_us, deadline) = (journal.now_us(), monotonic() + FINAL_STOP_TIMEOUT);
-        let earlier = journal.circumstances().shutdown_crashes.len();
-        let running = nodes.servers().iter().filter(|server| server.is_up(None));
-        let running = Vec::from_iter(running.map(|server| server.name.clone()));
-        for server in nodes.servers_mut() {
-            server.stop(None);
-        }
-        let mut is_over = false;
-        while !is_over {
-            is_over = monotonic() >= deadline
-                || interrupt.is_set()
-                || nodes
-                    .servers_mut()
-                    .iter_mut()
-                    .all(|server| server.exit_status(None).is_some());
-            std::thread::sleep(FINAL_STOP_TICK);
-            self.collect_exits(nodes, faults, monitors, journal);
-        }
-        let recorded = journal.circumstances_mut();
-        let mut crashes = recorded.shutdown_crashes.split_off(earlier);
-        // No plan has asked a server to survive the loss of a peer, and some abort by design then.
-        let has_left_in_order = |server: &mut Server| {
-            !crashes
-                .iter()
-                .any(|crash| server_of(&crash.node) == server.name)
-                && server.exit_status(None).is_some()
-        };
-        if nodes
-            .servers_mut()
-            .iter_mut()
-            .filter(|server| running.contains(&server.name))
-            .any(has_left_in_order)
-        {
-            crashes.retain(|crash| {
-                ExitStatus::parse(&crash.status).crash(&crash.last_lines) == Some(Crash::Fault)
-            });
-        }
-        circumstances.shutdown_crashes = std::mem::take(&mut recorded.shutdown_crashes);
-        circumstances.shutdown_crashes.append(&mut crashes);
-        circumstances.child_crashes = std::mem::take(&mut recorded.child_crashes);
-        for crash in circumstances
-            .shutdown_crashes
-            .iter_mut()
-            .chain(&mut circumstances.child_crashes)
-        {
-            crash.at_us = crash.at_us.min(end_us);
         }
     }
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::saved::record::SidecarState;
-use paxosctl_engine::system::Description;
+use paxosctl_engine::system::{DependencyOrder, Description};
 use paxosctl_engine::under_test::{NodeChange, Observation, Readiness};
 use paxosctl_engine::workload::Model;
 use paxosctl_faults::ServerId;
@@ -38,6 +38,7 @@ pub use status::{EnterInfo, NodeSummary, ServerStatus, SystemStatus};
 #[derive(Debug)]
 pub struct Nodes {
     map: NodeMap,
+    order: DependencyOrder,
     network: Network,
     servers: Vec<Server>,
     sidecars: Vec<Sidecar>,
@@ -66,6 +67,7 @@ impl Nodes {
             .collect::<Result<Vec<Sidecar>, StartError>>()?;
         let converged_within = plan.expect.converged_within.unwrap_or(plan.settle);
         Ok(Nodes {
+            order: DependencyOrder::new(&map.description, servers.len() as u16),
             map,
             network,
             servers,
@@ -82,6 +84,10 @@ impl Nodes {
 
     pub fn description(&self) -> &Description {
         &self.map.description
+    }
+
+    pub fn order(&self) -> &DependencyOrder {
+        &self.order
     }
 
     pub fn network(&self) -> &Network {
@@ -233,7 +239,7 @@ impl Nodes {
         Ok(Some(pid))
     }
 
-    /// Ends the shutdowns of the servers that have exited, and kills those past their deadline.
+    /// Advances the shutdowns, and kills the nodes that are past their deadline.
     pub fn poll_stopping(&mut self) {
         for server in self.all_with_map().0 {
             let Some(deadline) = server.sandbox.kill_at() else {
@@ -243,6 +249,8 @@ impl Nodes {
                 server.sandbox.reset();
             } else if monotonic() >= deadline {
                 server.signal(None, Signal::SIGKILL);
+            } else if server.is_stop_step_over() {
+                server.stop_next_process();
             }
         }
     }

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use paxosctl_engine::name::server_of;
 use paxosctl_engine::schedule::ClusterView;
+use paxosctl_engine::system::StartCondition;
 use paxosctl_engine::under_test::{Observation, Readiness};
 use paxosctl_text::message;
 
 use super::Nodes;
+use super::start_order::has_head_start;
 use crate::backend::external::journal::Journal;
-use crate::backend::external::server::Prober;
+use crate::backend::external::server::{Prober, Server};
 use crate::clock::monotonic;
 
 /// Repeats the readiness probes of a long-lived cluster.
@@ -113,6 +115,17 @@ impl Nodes {
     /// Whether a server was restarted, and is not ready yet.
     pub fn is_starting(&self, index: usize) -> bool {
         self.restarting.contains_key(&index)
+    }
+
+    /// Whether a restarted server or sidecar has reached this state.
+    pub fn has_recovered(&self, node: &Server, until: StartCondition) -> bool {
+        let mut sidecars = self.sidecars.iter();
+        let is_ready = match self.server_index(&node.name) {
+            Ok(index) => !self.is_starting(index),
+            Err(_) => sidecars.any(|own| own.server.name == node.name && own.is_ready()),
+        };
+        node.is_up(None)
+            && (is_ready || (until == StartCondition::Started && has_head_start(node, false)))
     }
 
     pub fn begin_settling(&mut self) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::system::{ServerSpec, StartCondition};
+use paxosctl_engine::system::{Dependency, EarlySetup, StartCondition};
 
 use super::Nodes;
 use super::group_setup::GroupSetup;
@@ -28,8 +28,8 @@ const SIDECAR_HELP: &str =
 /// State of the servers during startup.
 #[derive(Debug)]
 pub struct Startup {
-    /// Start of the readiness timeout. It is reset while any node runs `prepare`: others may need that node to be
-    /// ready.
+    /// Start of the readiness timeout. It is reset while `prepare` or a setup command runs: a node may need its
+    /// result to become ready.
     begun: Duration,
     /// The time by which the timeout may still be extended.
     spare: Duration,
@@ -41,6 +41,9 @@ pub struct Startup {
     restart_at: Vec<Option<Duration>>,
     /// The groups whose `once_ready` has not succeeded yet.
     setups: Vec<GroupSetup>,
+    /// The setup commands between roles that have not succeeded yet, and the name of the one that is running.
+    setup_commands: Vec<EarlySetup>,
+    running_command: Option<String>,
 }
 
 /// Whether a server that exits during startup is started again by its restart policy.
@@ -52,7 +55,7 @@ pub enum Policies {
 }
 
 impl Startup {
-    pub fn new(policies: Policies, nodes: &Nodes) -> Startup {
+    pub fn new(policies: Policies, setup_commands: Vec<EarlySetup>, nodes: &Nodes) -> Startup {
         let policy = |server: &Server| {
             let policy = server.spec.options.restart_policy;
             Restarts::new(policy.filter(|_| policies == Policies::Apply))
@@ -71,6 +74,8 @@ impl Startup {
             restarts: nodes.servers.iter().map(policy).collect(),
             restart_at: vec![None; nodes.servers.len()],
             setups: GroupSetup::all(&nodes.map),
+            setup_commands,
+            running_command: None,
         }
     }
 
@@ -87,14 +92,15 @@ impl Startup {
     /// A node does not come up.
     pub fn advance(&mut self, nodes: &mut Nodes) -> Result<bool, StartError> {
         self.schedule_restarts(nodes)?;
-        if nodes.all().any(|node| node.preparing().is_some()) {
+        if self.is_preparing(nodes) {
             self.begun = monotonic();
         }
         self.advance_servers(nodes)?;
         let are_sidecars_ready = self.advance_sidecars(nodes)?;
         nodes.all().try_for_each(check_hooks)?;
         self.advance_setups(nodes)?;
-        Ok(are_sidecars_ready && !self.ready.contains(&false) && self.setups.is_empty())
+        let is_set_up = self.setups.is_empty() && self.setup_commands.is_empty();
+        Ok(are_sidecars_ready && !self.ready.contains(&false) && is_set_up)
     }
 
     pub fn take_notes(&self, nodes: &mut Nodes) -> Vec<String> {
@@ -113,21 +119,42 @@ impl Startup {
         notes
     }
 
-    /// Whether all of a node's dependencies are met. A dependency that is not in the plan is ignored.
-    fn may_start(&self, spec: &ServerSpec, nodes: &Nodes) -> bool {
-        spec.dependencies()
-            .all(|(node, until)| match nodes.map.layout.find(node) {
-                Some(role) => {
-                    let is_set_up = until == StartCondition::Started
-                        || self.setups.iter().all(|setup| setup.role() != node);
-                    is_set_up
-                        && role
-                            .servers
-                            .iter()
-                            .all(|server| self.has_reached(server, until, nodes))
-                }
-                None => self.has_reached(node, until, nodes),
-            })
+    /// Whether all of a node's dependencies are met, and the setup commands before it have succeeded.
+    fn may_start(&self, node: &str, nodes: &Nodes) -> bool {
+        let mut commands = self.setup_commands.iter();
+        self.are_met(nodes.order.dependencies(node), nodes)
+            && commands.all(|setup| !setup.before.contains(node))
+    }
+
+    /// A dependency that is not in the plan is ignored.
+    fn are_met(&self, dependencies: &[Dependency], nodes: &Nodes) -> bool {
+        dependencies.iter().all(|dependency| {
+            let is_set_up = dependency.until == StartCondition::Started
+                || (self.setups.iter()).all(|setup| setup.role() != dependency.name);
+            let mut awaited = dependency.nodes.iter();
+            is_set_up && awaited.all(|node| self.has_reached(node, dependency.until, nodes))
+        })
+    }
+
+    /// The setup command that the caller must run now, if there is one. It then calls [`Startup::end_setup_command`].
+    pub fn begin_setup_command(&mut self, nodes: &Nodes) -> Option<&str> {
+        if self.running_command.is_some() {
+            return None;
+        }
+        let mut commands = self.setup_commands.iter();
+        let due = commands.find(|setup| self.are_met(&setup.after, nodes))?;
+        self.running_command = Some(due.command.clone());
+        self.running_setup_command()
+    }
+
+    pub fn running_setup_command(&self) -> Option<&str> {
+        self.running_command.as_deref()
+    }
+
+    /// Records that the running setup command has succeeded.
+    pub fn end_setup_command(&mut self) {
+        let ended = self.running_command.take();
+        (self.setup_commands).retain(|setup| Some(&setup.command) != ended.as_ref());
     }
 
     /// Runs the `once_ready` commands of the roles whose servers are all ready.
@@ -182,7 +209,12 @@ impl Startup {
                 .sidecars
                 .iter()
                 .any(|sidecar| sidecar.is_on_first_start())
-            || nodes.all().any(|node| node.preparing().is_some())
+            || self.is_preparing(nodes)
+    }
+
+    /// Whether a `prepare` or setup command is running. Each has its own time limit.
+    fn is_preparing(&self, nodes: &Nodes) -> bool {
+        self.running_command.is_some() || nodes.all().any(|node| node.preparing().is_some())
     }
 
     /// Collects the servers' exits, and schedules the restarts that their policies allow.
@@ -216,7 +248,7 @@ impl Startup {
     fn advance_servers(&mut self, nodes: &mut Nodes) -> Result<(), StartError> {
         for index in 0..nodes.servers.len() {
             let is_held =
-                self.probes[index].is_none() && !self.may_start(&nodes.servers[index].spec, nodes);
+                self.probes[index].is_none() && !self.may_start(&nodes.servers[index].name, nodes);
             if self.ready[index] || is_held {
                 continue;
             }
@@ -268,7 +300,7 @@ impl Startup {
         let are_servers_up = servers.all(|(probe, is_ready)| probe.is_none() || *is_ready);
         for index in 0..nodes.sidecars.len() {
             let service = &nodes.sidecars[index];
-            if !service.is_started() && !self.may_start(&service.server.spec, nodes) {
+            if !service.is_started() && !self.may_start(&service.server.name, nodes) {
                 continue;
             }
             let others_progress = !are_servers_up || self.has_progress(nodes);
@@ -317,16 +349,21 @@ impl Startup {
             })
         });
         let setups = self.setups.iter().filter_map(|setup| setup.waiting());
+        let command = self
+            .running_command
+            .iter()
+            .map(|name| NotReadyInfo::new(&format!("the setup command {name}"), "it is running"));
         preparing
             .chain(servers)
             .chain(services)
             .chain(setups)
+            .chain(command)
             .collect()
     }
 }
 
 /// Whether the nodes that wait only for this node's start may follow it.
-fn has_head_start(node: &Server, is_ready: bool) -> bool {
+pub(super) fn has_head_start(node: &Server, is_ready: bool) -> bool {
     let is_far_enough = is_ready
         || monotonic() >= node.started_at + HEAD_START
         || node.spec.options.service.is_none();

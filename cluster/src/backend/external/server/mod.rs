@@ -10,6 +10,7 @@ mod hooks;
 mod http_probe;
 mod readiness;
 mod restart_policy;
+mod shutdown;
 mod sidecar;
 mod signals;
 
@@ -42,6 +43,7 @@ use clock::ServerClock;
 use disk_recovery::DiskRecovery;
 use hooks::Hooks;
 use http_probe::HttpRequests;
+use shutdown::StopTurn;
 
 pub use diagnose::{FLUSH_HINT, ListenAddrs};
 pub use exits::{FATAL_PANIC_DELAY, ProcessStatus, UnexpectedExit};
@@ -122,6 +124,7 @@ struct ServerProcess {
     /// Whether it is paused on its own.
     is_paused: bool,
     ending: ExpectedExit,
+    stop_turn: Option<StopTurn>,
     ended: Option<ExitStatus>,
     /// Whether the command exited with 0 and left other processes, which then stand for it.
     is_daemon: bool,
@@ -444,6 +447,7 @@ impl Server {
             log_offset,
             is_paused: false,
             ending: ExpectedExit::Unasked,
+            stop_turn: None,
             ended: None,
             is_daemon: false,
         });

@@ -26,6 +26,8 @@ const PAUSE_FACTOR: u32 = 4;
 const MAX_PAUSE: Duration = Duration::from_millis(500);
 /// A server that listens only on unexpected ports for this long was probably configured to.
 const OTHER_PORT_GRACE: Duration = Duration::from_secs(3);
+/// A server that nothing connects to is ready once it has run for this long.
+const WORKER_READY_AFTER: Duration = Duration::from_secs(3);
 /// Time for which a refused login is retried: a new account may not have reached a replica yet.
 const REFUSAL_GRACE: Duration = Duration::from_secs(2);
 const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(1);
@@ -49,6 +51,8 @@ pub struct Prober {
     /// Whether the last probe could not start, because the image lacks its program.
     lacks_program: bool,
     listens_since: Option<Duration>,
+    /// Whether the server is ready without a port, once that has been looked up.
+    may_not_listen: Option<bool>,
     refused_since: Option<Duration>,
     /// Reason that the last probe failed.
     pub last: String,
@@ -187,7 +191,7 @@ impl Prober {
     }
 
     /// Whether the server listens on a port that its clients or its image expect, or has listened on others for a
-    /// while.
+    /// while. A server that nothing connects to need only keep running.
     fn listens(&mut self, server: &Server, map: &NodeMap) -> Result<bool, String> {
         let open = open_ports(server, map)?;
         let exposed = server
@@ -196,6 +200,13 @@ impl Prober {
             .filter_map(|instance| instance.image.config.tcp_ports.first());
         let of_clients = map.description.client.0.iter().flat_map(|arg| ports(arg));
         let expected: Vec<u16> = of_clients.chain(exposed.copied()).collect();
+        if server.is_up(None)
+            && monotonic() >= server.started_at + WORKER_READY_AFTER
+            && *(self.may_not_listen)
+                .get_or_insert_with(|| map.description.may_not_listen(&server.name))
+        {
+            return Ok(true);
+        }
         if open.is_empty() {
             return Err("it is not listening on any port yet".to_owned());
         }

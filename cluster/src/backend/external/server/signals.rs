@@ -58,18 +58,24 @@ impl Server {
         }
     }
 
-    /// Asks all processes, or the named one, to stop gracefully.
-    pub fn stop(&mut self, process: Option<&str>) {
-        self.skip_output(process);
-        let signal = match self.spec.stop {
-            None => return self.signal(process, Signal::SIGTERM),
-            Some(StopSignal::Terminate) => Signal::SIGTERM,
+    pub(super) fn stop_signal(&self) -> Signal {
+        match self.spec.stop {
+            None | Some(StopSignal::Terminate) => Signal::SIGTERM,
             Some(StopSignal::Interrupt) => Signal::SIGINT,
             Some(StopSignal::Quit) => Signal::SIGQUIT,
             Some(StopSignal::HangUp) => Signal::SIGHUP,
             Some(StopSignal::User1) => Signal::SIGUSR1,
             Some(StopSignal::User2) => Signal::SIGUSR2,
-        };
+        }
+    }
+
+    /// Asks all processes, or the named one, to stop gracefully.
+    pub fn stop(&mut self, process: Option<&str>) {
+        self.skip_output(process);
+        let signal = self.stop_signal();
+        if self.spec.stop.is_none() {
+            return self.signal(process, signal);
+        }
         let programs = self.programs.iter();
         let meant = programs.filter(|running| running.matches(process));
         if meant.clone().any(|running| running.is_daemon) {

@@ -1,5 +1,6 @@
 //! Starts an external system: hosts, files, programs, readiness probes and clients.
 
+mod setup;
 mod waits;
 
 use std::path::Path;
@@ -71,7 +72,7 @@ impl ExternalBackend {
         if disks == InitialData::Lived {
             cluster.nodes.mark_recovering();
         }
-        let mut notes = cluster.start_servers(Policies::Apply, progress)?;
+        let mut notes = cluster.start_servers(Policies::Apply, disks, progress)?;
         for server in cluster.nodes.servers_mut() {
             server.ready_at = Some(monotonic());
         }

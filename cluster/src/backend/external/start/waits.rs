@@ -7,6 +7,7 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::Group;
 use paxosctl_engine::under_test::CommandId;
 
+use super::InitialData;
 use crate::backend::external::ExternalBackend;
 use crate::backend::external::client::Worker;
 use crate::backend::external::error::StartError;
@@ -35,75 +36,28 @@ impl ExternalBackend {
     pub(in crate::backend::external) fn start_servers(
         &mut self,
         policies: Policies,
+        data: InitialData,
         progress: &mut ProgressReporter,
     ) -> Result<Vec<String>, StartError> {
         let begun = monotonic();
-        let mut startup = Startup::new(policies, &self.nodes);
+        let setups = match data {
+            InitialData::Empty => self.nodes.order().setups().to_vec(),
+            InitialData::Lived => Vec::new(),
+        };
+        let mut startup = Startup::new(policies, setups, &self.nodes);
         let mut lost = self.cpu_loss().lost;
         loop {
             self.check_interrupt()?;
             let before = std::mem::replace(&mut lost, self.cpu_loss().lost);
             startup.extend_timeout(lost - before);
-            if startup.advance(&mut self.nodes)? {
+            let advanced = startup.advance(&mut self.nodes);
+            if advanced.map_err(|error| self.with_setup_help(error, data))? {
                 return Ok(startup.take_notes(&mut self.nodes));
             }
+            self.advance_early_setup(&mut startup)?;
             progress.report_if_due(|| startup.not_ready(&self.nodes));
             std::thread::sleep(probe_interval(monotonic() - begun));
         }
-    }
-
-    /// Runs the setup commands in their order, once a template's system has signalled that it is ready.
-    ///
-    /// # Errors
-    /// One of them fails.
-    pub(super) fn run_setup(&mut self, progress: &mut ProgressReporter) -> Result<(), StartError> {
-        self.await_setup_signal(progress)?;
-        for (index, name) in self.commands.setup_commands() {
-            progress.reset();
-            self.commands
-                .begin_setup(index, &mut self.nodes, &mut self.journal);
-            while self.commands.setup_result(index).is_none() {
-                let awaited = format!("the setup command {name}");
-                progress.report_if_due(|| vec![NotReadyInfo::new(&awaited, "it is running")]);
-                self.wait_while_starting()?;
-                self.nodes.check_alive()?;
-            }
-            if let Some(Err(failure)) = self.commands.setup_result(index) {
-                return Err(StartError::NotReady {
-                    what: format!("the setup command {name} failed ({})", failure.status),
-                    why: "that is a fault of the test, not of the system".to_owned(),
-                    within: Duration::ZERO,
-                    last_lines: failure.output.clone(),
-                });
-            }
-        }
-        Ok(())
-    }
-
-    fn await_setup_signal(&mut self, progress: &mut ProgressReporter) -> Result<(), StartError> {
-        let templates = self.nodes.description().commands.templates.as_ref();
-        if !templates.is_some_and(|templates| templates.awaits_signal) {
-            return Ok(());
-        }
-        let (began, within) = (monotonic(), self.nodes.description().servers.ready_within);
-        let reason = "no program has written it to $ANTITHESIS_OUTPUT_DIR/sdk.jsonl";
-        progress.reset();
-        while !self.monitors.has_setup_signal() {
-            if monotonic() > began + within {
-                return Err(StartError::NotReady {
-                    what: "`setup_complete` was not signalled".to_owned(),
-                    why: format!(
-                        "{reason}; if none does, add `setup_complete: false` to `templates`"
-                    ),
-                    within,
-                    last_lines: Vec::new(),
-                });
-            }
-            progress.report_if_due(|| vec![NotReadyInfo::new("`setup_complete`", reason)]);
-            self.wait_while_starting()?;
-            self.nodes.check_alive()?;
-        }
-        Ok(())
     }
 
     /// Lets the clients advance for a moment before the run.

@@ -1,0 +1,133 @@
+//! Stops a server gracefully, one process at a time, the last written first.
+
+use std::fs;
+use std::time::Duration;
+
+use nix::unistd::Pid;
+use paxosctl_engine::under_test::ExpectedExit;
+use paxosctl_sim::lineage::program_of;
+
+use super::{Server, ServerProcess};
+use crate::clock::monotonic;
+
+/// The longest wait for a process's exit before the next process, or the next server of the final stop, is asked to stop.
+const STOP_STEP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A process's place in the shutdown of its server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum StopTurn {
+    Queued,
+    /// It was signalled at this monotonic time, and no other process since.
+    Current(Duration),
+    Past,
+}
+
+impl ServerProcess {
+    fn has_had_turn(&self) -> bool {
+        matches!(self.stop_turn, Some(StopTurn::Current(_) | StopTurn::Past))
+    }
+}
+
+impl Server {
+    /// Judges each exit from now on as a part of a shutdown.
+    pub fn expect_exit(&mut self) {
+        self.skip_output(None);
+        for process in &mut self.programs {
+            process.ending = ExpectedExit::Asked;
+        }
+    }
+
+    /// Begins the shutdown. Call [`Server::stop_next_process`] whenever [`Server::is_stop_step_over`].
+    pub fn shut_down(&mut self) {
+        self.expect_exit();
+        for process in &mut self.programs {
+            process.stop_turn = Some(StopTurn::Queued);
+        }
+        self.stop_next_process();
+    }
+
+    /// The index of the process whose turn is next. A process that was restarted alone is the last of `programs`.
+    fn next_to_stop(&self) -> Option<usize> {
+        let written = |index: &usize| {
+            let mut processes = self.spec.start.iter();
+            processes.position(|process| process.name == self.programs[*index].name)
+        };
+        let is_queued = |index: &usize| self.programs[*index].stop_turn == Some(StopTurn::Queued);
+        let queued = (0..self.programs.len()).filter(is_queued);
+        queued.max_by_key(written)
+    }
+
+    /// Asks the next process to stop. Returns whether there was one.
+    pub fn stop_next_process(&mut self) -> bool {
+        let Some(index) = self.next_to_stop() else {
+            return false;
+        };
+        for process in self.programs.iter_mut().filter(|own| own.has_had_turn()) {
+            process.stop_turn = Some(StopTurn::Past);
+        }
+        self.programs[index].stop_turn = Some(StopTurn::Current(monotonic()));
+        if self.programs.len() == 1 {
+            self.stop(None);
+            return true;
+        }
+        let process = &self.programs[index];
+        let (name, pid, inner_pid) = (process.name.clone(), process.pid, process.inner_pid);
+        if self.spec.stop.is_none() || process.is_daemon {
+            // The last turn includes the processes of commands, and those that an earlier start left behind.
+            let (is_last, signal) = (self.next_to_stop().is_none(), self.stop_signal());
+            self.skip_output(Some(&name));
+            for (member, program) in self.members() {
+                let is_stray = (self.programs.iter()).all(|own| Some(own.inner_pid) != program);
+                if program == Some(inner_pid) || member == pid || (is_last && is_stray) {
+                    self.sandbox.host.signal(member, signal);
+                }
+            }
+            self.pause_process(Some(&name), false);
+        } else {
+            self.stop(Some(&name));
+        }
+        self.sandbox.resume();
+        true
+    }
+
+    /// Whether the process that was last asked to stop has exited with its descendants, or has had its time.
+    pub fn is_stop_step_over(&mut self) -> bool {
+        let current = self.programs.iter().find_map(|own| match own.stop_turn {
+            Some(StopTurn::Current(since)) => Some((own, since)),
+            _ => None,
+        });
+        let Some((process, since)) = current else {
+            return true;
+        };
+        let (has_ended, program) = (
+            process.ended.is_some() || process.is_daemon,
+            Some(process.inner_pid),
+        );
+        if monotonic() >= since + STOP_STEP_TIMEOUT {
+            true
+        } else if self.next_to_stop().is_none() {
+            self.exit_status(None).is_some()
+        } else {
+            has_ended && self.members().iter().all(|(_, own)| *own != program)
+        }
+    }
+
+    /// Whether a process other than this one has been asked to stop. The only process of a server is `None`.
+    pub fn has_stopped_other_than(&self, process: Option<&str>) -> bool {
+        let mut processes = self.programs.iter();
+        processes.any(|own| own.has_had_turn() && !own.matches(process))
+    }
+
+    /// Whether a process has exited although nothing asked it to.
+    pub fn has_died(&self) -> bool {
+        let mut processes = self.programs.iter();
+        processes.any(|own| own.ended.is_some() && own.ending == ExpectedExit::Unasked)
+    }
+
+    /// All processes of the host, each with the inner PID of the program that it descends from.
+    fn members(&mut self) -> Vec<(Pid, Option<i32>)> {
+        let program = |pid| program_of(&fs::read_to_string(format!("/proc/{pid}/limits")).ok()?);
+        let alive = self.sandbox.host.alive().into_iter();
+        alive.map(|pid| (pid, program(pid))).collect()
+    }
+}
