@@ -13,12 +13,13 @@ const EAGER: &str = "roles:
 
 const MIGRATE: &str = "\"sh -c 'echo migrated >> {shared}/schema'\"";
 
-/// Writes a plan for a system with these keys, which name the script as `SERVER`. The load calls the first server for clients.
+/// Writes a plan for a system with these keys, which name the script as `SERVER`. Its commands call the first server for clients.
 fn workdir(system: &str, faults: &str) -> Workdir {
     require(&[Need::Disks, Need::Python]);
     let workdir = Workdir::new();
     workdir.write_file("server.py", include_str!("dependent_server.py"));
-    let system = format!("  version: 1\n  {system}\n  load: 'SERVER calls={{servers:7000}}'\n");
+    let call = "'SERVER calls={servers:7000}'";
+    let system = format!("  version: 1\n  {system}\n  load: {call}\n  checks: {call}\n");
     let system = system.replace("SERVER", "python3 -S {here}/server.py");
     workdir.write_file("system.yaml", &system);
     let part = "version: 1\nservers: {start: 'python3 -S {here}/server.py', ready: {tcp: 7000}}";
