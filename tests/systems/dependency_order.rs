@@ -65,7 +65,7 @@ fn one_fault_restarts_a_service_after_its_database_and_stops_it_before() {
     });
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_restart_waits_only_for_its_own_fault_and_at_most_for_within() {
     let both = "{at: 500ms, kill: 'db,app', restart_after: 200ms}";
     let exit = "s2 exited unexpectedly";

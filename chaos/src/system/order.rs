@@ -137,7 +137,7 @@ impl DependencyOrder {
         self.needs(node).contains_key(other)
     }
 
-    fn are_peers(&self, one: &str, other: &str) -> bool {
+    pub fn are_peers(&self, one: &str, other: &str) -> bool {
         let role = |name| self.node(name)?.role.as_ref();
         role(one).is_some() && role(one) == role(other)
     }

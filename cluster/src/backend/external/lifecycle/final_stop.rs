@@ -13,10 +13,13 @@ use crate::backend::external::monitors::Monitors;
 use crate::backend::external::node_map::split_name;
 use crate::backend::external::nodes::Nodes;
 use crate::backend::external::server::Server;
+use crate::clock::monotonic;
 use crate::interrupt::Interrupt;
 
 /// Polling interval for the servers' exits.
 const FINAL_STOP_TICK: Duration = Duration::from_millis(5);
+/// The wait for the peers of a server that has outlasted its own step. They will be as slow, but a signal handler may fail at once.
+const SLOW_PEERS_TIMEOUT: Duration = Duration::from_millis(200);
 
 impl Lifecycle {
     /// Stops all servers. Only their crashes enter the run's circumstances.
@@ -38,18 +41,25 @@ impl Lifecycle {
         let recorded = journal.circumstances_mut();
         circumstances.shutdown_crashes = std::mem::take(&mut recorded.shutdown_crashes);
         circumstances.child_crashes = std::mem::take(&mut recorded.child_crashes);
-        let mut stopped = Vec::new();
+        let mut stopped: Vec<String> = Vec::new();
         for step in nodes.order().final_stop(&running) {
             let indexes = step.iter().filter_map(|name| nodes.server_index(name).ok());
             let mut open = Vec::from_iter(indexes);
+            let has_slow_peer = stopped.iter().any(|other| {
+                nodes.order().are_peers(&step[0], other)
+                    && (nodes.node_mut(other)).is_some_and(|peer| peer.exit_status(None).is_none())
+            });
+            let deadline = has_slow_peer.then(|| monotonic() + SLOW_PEERS_TIMEOUT);
             for &index in &open {
                 nodes.server_mut(index).shut_down();
             }
             stopped.extend(step);
             while !open.is_empty() && !interrupt.is_set() {
                 // A crash is judged by what was stopped before it, so it must be collected before the next signal.
-                let over =
-                    open.extract_if(.., |index| nodes.server_mut(*index).is_stop_step_over());
+                let is_late = deadline.is_some_and(|deadline| monotonic() >= deadline);
+                let over = open.extract_if(.., |index| {
+                    is_late || nodes.server_mut(*index).is_stop_step_over()
+                });
                 let over = Vec::from_iter(over);
                 std::thread::sleep(FINAL_STOP_TICK);
                 self.collect_exits(nodes, faults, monitors, journal);
