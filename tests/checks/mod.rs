@@ -5,6 +5,7 @@ mod closing_phase;
 mod commands;
 mod deletes;
 mod exported_runs;
+mod final_checks;
 mod imported_histories;
 mod kafka_workload;
 mod lock_models;

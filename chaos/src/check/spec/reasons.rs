@@ -53,6 +53,8 @@ reasons! {
         "Restore the original `history.jsonl`, or repeat the run.";
     CommandNotStarted "command-not-started" Excluded "A command of the test, or a program that it runs, was not found."
         "Commands run in the shared directory: write `{here}/FILE` for your files, make scripts executable, and try `paxosctl system check --try`.";
+    CommandIndependent "command-independent" Excluded "A check command fails in the same way without the network, the nodes' files and the load's files."
+        "Fix the quoted error. Commands do not inherit your variables: pass addresses with `env` and placeholders. If a missing result is the bug, let the check print the data that it found.";
     FailedFast "failed-fast" Excluded "The run ended at its first violation."
         "Remove `fail_fast` to get the results of the remaining checks.";
     EndedEarly "ended-early" Likely "The run ended before the check had its evidence."
@@ -75,6 +77,8 @@ reasons! {
         "Fix the quoted error. Give a command that keeps running `long: true`, one with a duration `{seconds}`, and a slow one a longer `timeout`.";
     CommandUndecided "command-undecided" Possible "A check command was cut short, exited with a code that `violates` does not list, or was not run."
         "Read the quoted output. Raise the check's `timeout`, or `settle` for a driver. If faults kill drivers, check with `eventually_`.";
+    CommandFlaky "command-flaky" Possible "A check command failed, and then succeeded, but never five times in a row."
+        "Let the check examine all data and every replica, not a sample. Raise `settle` if the system was still catching up.";
     NoChecks "no-checks" Excluded "Load commands ran, but no check command and no assertion judged the result."
         "Add `checks` to the description.";
     NoTraffic "no-traffic" Likely "Nothing was sent, acknowledged or read, in the run or by one load."

@@ -26,6 +26,15 @@ fn describe(failure: &CommandFailure) -> String {
     truncate(&sanitize(&failure.summary()), MAX_CHARS)
 }
 
+/// Like [`describe`], with the end of the output in place of its last line, which seldom names the cause.
+fn describe_cause(failure: &CommandFailure) -> String {
+    let output = failure
+        .output
+        .iter()
+        .map(|line| format!("\n| {}", sanitize(line)));
+    sanitize(&failure.status) + &String::from_iter(output)
+}
+
 fn last_error(tally: &CommandTally) -> String {
     let failure = tally.last_failure.as_ref();
     failure.map_or(String::new(), |last| format!(" ({})", describe(last)))
@@ -53,7 +62,12 @@ fn check(context: &Context, tally: &CommandTally) -> CheckResult {
     }));
     let of_kind = |kind| failures.iter().filter(move |(_, own)| own.kind == kind);
     let mut findings = Findings::new(context, CheckId::Command);
-    for &(at_us, failure) in of_kind(FailureKind::Violation) {
+    let independent = of_kind(FailureKind::Independent).next();
+    let mut violations = Vec::from_iter(of_kind(FailureKind::Violation));
+    if independent.is_some() {
+        violations.clear();
+    }
+    for &(at_us, failure) in violations {
         // A check examines what any earlier fault has left.
         findings.violate_during((at_us, None), (0, at_us), || Violation {
             message: violation_message(tally, failure),
@@ -68,6 +82,18 @@ fn check(context: &Context, tally: &CommandTally) -> CheckResult {
     let is_final = matches!(tally.role, CommandRole::Check(_)) || tally.has_final_attempt;
     if let Some((_, failure)) = of_kind(FailureKind::NotStarted).next() {
         findings.undecided(ReasonCode::CommandNotStarted, not_started(failure));
+    } else if let Some((_, failure)) = independent {
+        let text = format!(
+            "it fails in the same way without the system and the load's files, which is a fault of the test: {}",
+            describe_cause(failure)
+        );
+        findings.undecided(ReasonCode::CommandIndependent, text);
+    } else if let Some((_, failure)) = of_kind(FailureKind::Mixed).next() {
+        let text = format!(
+            "some of its attempts succeeded, but it kept failing in others ({})",
+            describe(failure)
+        );
+        findings.undecided(ReasonCode::CommandFlaky, text);
     } else if is_final && is_complete && !tally.has_final_success {
         if tally.has_final_attempt {
             let text = format!("its last attempt decided nothing{}", last_error(tally));
@@ -275,7 +301,8 @@ pub(super) fn gap<'a>(mut checks: impl Iterator<Item = &'a CheckResult>) -> Opti
     })
 }
 
-/// The notes on the seed's choice of a template, on checks that passed only when they were retried, and on commands without a result.
+/// The notes on the seed's choice of a template, on checks that passed only when they were retried, on commands without a result,
+/// and on unreadable reports.
 pub(super) fn notes(context: &Context) -> Vec<String> {
     let template = summary(context).and_then(|summary| summary.template.as_deref());
     let template = template.map(|name| format!("this seed runs the template {}", sanitize(name)));
@@ -312,5 +339,18 @@ pub(super) fn notes(context: &Context) -> Vec<String> {
                 .then(|| format!("{name} decided nothing{}", last_error(tally))),
         }
     });
-    template.into_iter().chain(retried).chain(silent).collect()
+    let reports = summary(context)
+        .into_iter()
+        .flat_map(|summary| &summary.unreadable_reports);
+    let unreadable = reports.map(|(check, error)| {
+        sanitize(&format!(
+            "{check} wrote XML that could not be read as a JUnit report: {error}"
+        ))
+    });
+    template
+        .into_iter()
+        .chain(retried)
+        .chain(silent)
+        .chain(unreadable)
+        .collect()
 }

@@ -14,7 +14,7 @@ pub struct CommandFailure {
     pub status: String,
     /// The end of its output.
     pub output: Vec<String>,
-    /// The failed tests of the JUnit XML that it wrote.
+    /// The failed tests of the JUnit XML that it wrote, each with its message.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_tests: Vec<String>,
 }
@@ -29,6 +29,10 @@ pub enum FailureKind {
     Undecided,
     /// The program, or one that it runs, was not found.
     NotStarted,
+    /// The last failure of a check that also succeeded, but never often enough in a row.
+    Mixed,
+    /// A check failed in the same way without anything that the run produced. That withdraws its violations.
+    Independent,
 }
 
 /// The commands of a run, when it ends.
@@ -55,6 +59,9 @@ pub struct CommandSummary {
     /// The injections that fell into a period without faults, which a command had requested: the fault's id, and the firing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub skipped_injections: Vec<(String, u32)>,
+    /// The XML files of each check's latest attempt that could not be read: the check's name, and the file's name with the error.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unreadable_reports: Vec<(String, String)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,7 +83,7 @@ pub struct CommandTally {
 impl CommandFailure {
     /// Whether another attempt cannot change what it shows.
     pub fn is_decisive(&self) -> bool {
-        matches!(self.kind, FailureKind::Violation | FailureKind::NotStarted)
+        !matches!(self.kind, FailureKind::Failed | FailureKind::Undecided)
     }
 
     /// `exit 1: charged twice`, with the failed tests or else the last line of output.

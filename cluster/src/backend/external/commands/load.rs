@@ -118,6 +118,7 @@ impl Commands {
         if self.select(|role| *role != CommandRole::Setup).is_empty() {
             return false;
         }
+        self.save_initial_files(nodes);
         // The traffic of the setup is not the load's.
         self.sample_answers(nodes, journal);
         self.loads.push(PacedLoad {

@@ -7,7 +7,6 @@ mod checks;
 mod execution;
 mod failure_rate;
 mod hosts;
-mod junit;
 mod load;
 mod outcome;
 mod quiet_requests;

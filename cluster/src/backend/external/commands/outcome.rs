@@ -7,8 +7,8 @@ use paxosctl_engine::under_test::ExitStatus;
 use paxosctl_text::message;
 
 use super::Commands;
+use super::checks::Report;
 use super::execution::{EndedExecution, Ending};
-use super::junit::Reports;
 use super::test_fault::{lacks_program, test_fault};
 use crate::backend::common::output_capture::without_escapes;
 use crate::backend::external::journal::Journal;
@@ -20,19 +20,32 @@ const OUTPUT_LINES: usize = 20;
 const SHELL_ERRORS: [i32; 2] = [126, 127];
 
 impl Commands {
-    /// `None` for a success.
+    /// `None` for a success. A violation by a final check is subject to its retries and its control.
     pub(super) fn describe_failure(
-        &self,
+        &mut self,
         ended: &EndedExecution,
         nodes: &Nodes,
         journal: &Journal,
     ) -> Option<CommandFailure> {
         let (attempt, ending, output) = (&ended.attempt, &ended.ending, &ended.output);
+        let report = if attempt.is_final {
+            self.take_report(ended.entry)
+        } else {
+            Report::default()
+        };
+        let objection = if report.failed_tests.is_empty() {
+            report.shortcoming()
+        } else {
+            Some("a failed test in its report")
+        };
         let command = &self.entries[ended.entry].command;
         // A check may succeed only because a program that it runs has printed nothing.
         let is_vacuous =
             matches!(command.role, CommandRole::Check(_)) && output.lines().any(lacks_program);
-        if matches!(ending, Ending::Exited(ExitStatus::Code(0))) && !is_vacuous {
+        if matches!(ending, Ending::Exited(ExitStatus::Code(0)))
+            && !is_vacuous
+            && objection.is_none()
+        {
             return None;
         }
         let output = String::from_utf8_lossy(&without_escapes(output.as_bytes())).into_owned();
@@ -51,37 +64,37 @@ impl Commands {
                 lines.extend(hint.as_deref());
                 (FailureKind::NotStarted, status.to_string())
             }
-            Ending::Exited(status) => {
-                let kind = meaning(&command.role, status, attempt.is_last);
-                (kind, status.to_string())
+            Ending::Exited(status @ ExitStatus::Code(0)) if let Some(objection) = objection => {
+                let kind = if report.failed_tests.is_empty() {
+                    FailureKind::Undecided
+                } else {
+                    meaning(&command.role, status)
+                };
+                (kind, format!("{status}, but {objection}"))
             }
+            Ending::Exited(status) => (meaning(&command.role, status), status.to_string()),
         };
         let last_lines = &lines[lines.len().saturating_sub(OUTPUT_LINES)..];
-        let reports = self.checks.reports.as_ref().filter(|_| attempt.is_final);
         Some(CommandFailure {
             name: command.name.clone(),
             kind,
             began_us: micros(ended.began.saturating_sub(journal.origin())),
             status,
             output: last_lines.iter().map(|line| message(line)).collect(),
-            failed_tests: reports.map(Reports::failed_tests).unwrap_or_default(),
+            failed_tests: report.failed_tests,
         })
     }
 }
 
-/// The meaning of an exit other than with 0. `is_last` says whether a check's retries are over.
-fn meaning(role: &CommandRole, status: &ExitStatus, is_last: bool) -> FailureKind {
+/// The meaning of the exit status of a failed execution.
+fn meaning(role: &CommandRole, status: &ExitStatus) -> FailureKind {
     let is_among = |codes: &[i32]| matches!(status, ExitStatus::Code(code) if codes.contains(code));
     match role {
         _ if is_among(&SHELL_ERRORS) => FailureKind::NotStarted,
-        CommandRole::Check(rules) => {
-            if !rules.violating_codes.is_empty() && !is_among(&rules.violating_codes) {
-                FailureKind::Undecided
-            } else if is_last || rules.is_continuous || !rules.retries {
-                FailureKind::Violation
-            } else {
-                FailureKind::Failed
-            }
+        CommandRole::Check(rules)
+            if !rules.violating_codes.is_empty() && !is_among(&rules.violating_codes) =>
+        {
+            FailureKind::Undecided
         }
         role if role.is_judged() => FailureKind::Violation,
         _ => FailureKind::Failed,

@@ -22,6 +22,16 @@ impl NodeMap {
         self.data(DIR_NAME)
     }
 
+    /// The map for the control of a failed check. All its directories are new ones, and its assertions do not count.
+    pub fn for_control(&self) -> NodeMap {
+        NodeMap {
+            dir: self.dir(DIR_NAME).join("control"),
+            creations: Default::default(),
+            assertion_outputs: Default::default(),
+            ..self.clone()
+        }
+    }
+
     /// Makes the shared directory writable in a host and in its image.
     ///
     /// # Errors

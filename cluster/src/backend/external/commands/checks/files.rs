@@ -1,0 +1,145 @@
+//! Follows the commands' files through a round of checks, and gives a retry the load's files as its first attempt found them.
+//!
+//! The kernel does not tell an ordinary user which process changed a file. Unless a node or a background process can write
+//! there, every change is a check's. Otherwise a file that changed between two attempts, or only grew, is left alone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use super::StateDir;
+use super::junit::Report;
+use super::snapshot::{Contents, Listing};
+
+/// The memory for the files from before the load. Most of those never change, and so need no copy.
+const INITIAL_BYTES: u64 = 8 << 20;
+/// The memory for the load's files.
+const LOAD_BYTES: u64 = 128 << 20;
+
+#[derive(Debug, Default)]
+pub(super) struct Files {
+    dirs: Vec<StateDir>,
+    contents: Contents,
+    /// The listing from before the load, once that has begun.
+    initial: Option<Listing>,
+    /// The listing from the latest start or end of an attempt.
+    latest: Listing,
+    /// The entries that were created or changed while the load ran.
+    of_load: BTreeSet<PathBuf>,
+    has_other_writers: bool,
+    /// The entries that changed between two attempts.
+    of_others: BTreeSet<PathBuf>,
+    /// The load's entries before each check's first attempt, by the check's index.
+    baselines: BTreeMap<usize, Listing>,
+    /// The entries that were restored for a check, and that its next attempt did not change again.
+    unattributed: BTreeMap<usize, BTreeSet<PathBuf>>,
+}
+
+impl Files {
+    /// Saves the state before the load. Later calls do nothing.
+    pub fn save_initial(&mut self, dirs: Vec<StateDir>) {
+        if self.initial.is_none() {
+            self.dirs = dirs;
+            self.latest = self.list();
+            self.contents.save(&self.latest, INITIAL_BYTES);
+            self.initial = Some(self.latest.clone());
+        }
+    }
+
+    /// `has_other_writers` says whether processes other than the checks may write the files.
+    pub fn begin_round(&mut self, dirs: Vec<StateDir>, has_other_writers: bool) {
+        (self.dirs, self.has_other_writers) = (dirs, has_other_writers);
+        let now = self.list();
+        self.of_load.extend(paths(now.difference(&self.latest)));
+        self.latest = now;
+        self.baselines.clear();
+        self.unattributed.clear();
+    }
+
+    /// Saves the load's files before a check's first attempt, and restores them before a later one.
+    ///
+    /// # Errors
+    /// Describes a file that cannot be restored.
+    pub fn begin_attempt(&mut self, check: usize, may_be_retried: bool) -> Result<(), String> {
+        if self.has_other_writers {
+            let now = self.list();
+            self.of_others.extend(paths(self.latest.difference(&now)));
+            self.latest = now;
+        }
+        let Some(baseline) = self.baselines.get(&check) else {
+            let mut baseline = self.latest.clone();
+            baseline
+                .0
+                .retain(|path, _| may_be_retried && self.of_load.contains(path));
+            self.contents.save(&baseline, LOAD_BYTES);
+            self.baselines.insert(check, baseline);
+            return Ok(());
+        };
+        let mut restored = Vec::new();
+        for (path, version) in baseline.difference(&self.latest) {
+            let is_left = self.has_other_writers
+                && (self.of_others.contains(path) || self.contents.is_prefix(path, version));
+            if !is_left && let Some((dir, relative)) = self.locate(path) {
+                let written = self.contents.write(path, version, &dir.view, relative);
+                written.map_err(|error| {
+                    format!(
+                        "{} cannot be restored for a retry: {error}",
+                        relative.display()
+                    )
+                })?;
+                restored.push(path.clone());
+            }
+        }
+        if !restored.is_empty() {
+            self.latest = self.list();
+            self.unattributed.entry(check).or_default().extend(restored);
+        }
+        Ok(())
+    }
+
+    /// Returns the JUnit report that the attempt has written.
+    pub fn end_attempt(&mut self, check: usize) -> Report {
+        let now = self.list();
+        let before = std::mem::replace(&mut self.latest, now);
+        if let Some(restored) = self.unattributed.get_mut(&check) {
+            restored.retain(|path| before.0.get(path) == self.latest.0.get(path));
+        }
+        Report::read(self.latest.difference(&before))
+    }
+
+    /// A restored file whose change may have been another process's, so that the check may fail for the lack of that change.
+    pub fn doubtful_restoration(&self, check: usize) -> Option<&Path> {
+        if !self.has_other_writers {
+            return None;
+        }
+        let (_, relative) = self.locate(self.unattributed.get(&check)?.first()?)?;
+        Some(relative)
+    }
+
+    /// Copies the state from before the load to the places below `twin` that correspond to those below `root`. An entry that
+    /// cannot be copied is omitted.
+    pub fn copy_initial(&self, root: &Path, twin: &Path) {
+        for (path, version) in self.initial.iter().flat_map(|listing| &listing.0) {
+            if let Some((dir, relative)) = self.locate(path)
+                && let Ok(stored) = dir.stored.strip_prefix(root)
+            {
+                let _ = self
+                    .contents
+                    .write(path, version, twin, &stored.join(relative));
+            }
+        }
+    }
+
+    fn list(&self) -> Listing {
+        Listing::of(self.dirs.iter().map(|dir| dir.written.clone()))
+    }
+
+    /// The directory of a listed entry, and the entry's path in it.
+    fn locate<'a>(&self, path: &'a Path) -> Option<(&StateDir, &'a Path)> {
+        let mut dirs = self.dirs.iter();
+        dirs.find_map(|dir| Some((dir, path.strip_prefix(&dir.written).ok()?)))
+    }
+}
+
+fn paths<'a, T>(entries: impl Iterator<Item = (&'a PathBuf, T)>) -> impl Iterator<Item = PathBuf> {
+    entries.map(|(path, _)| path.clone())
+}

@@ -1,0 +1,67 @@
+//! The form in which two failures of a check are compared.
+
+use crate::backend::common::output_capture::without_escapes;
+
+/// The last lines of output that are compared. Earlier ones may have been dropped.
+const COMPARED_LINES: usize = 100;
+
+/// An exit status, an output and failed tests, without the times, addresses and counts that differ between executions.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Symptom {
+    status: String,
+    output: Vec<String>,
+    failed_tests: Vec<String>,
+}
+
+impl Symptom {
+    /// `None` for an empty output, which would make all silent failures alike.
+    pub fn new(status: &str, output: &str, failed_tests: &[String]) -> Option<Symptom> {
+        let output = without_escapes(output.as_bytes());
+        let output = String::from_utf8_lossy(&output);
+        let lines = output.lines().rev().filter(|line| !line.trim().is_empty());
+        let output = Vec::from_iter(lines.take(COMPARED_LINES).map(without_numbers));
+        (!output.is_empty()).then(|| Symptom {
+            status: status.to_owned(),
+            output,
+            failed_tests: failed_tests
+                .iter()
+                .map(|test| without_numbers(test))
+                .collect(),
+        })
+    }
+}
+
+/// The words of a line, without decimal and hexadecimal numbers, and without the punctuation that separates or pads them.
+fn without_numbers(line: &str) -> String {
+    let is_number = |word: &str| {
+        let digits = word.trim_start_matches("0x");
+        word.contains(|ch: char| ch.is_ascii_digit())
+            && digits.chars().all(|ch| ch.is_ascii_hexdigit())
+    };
+    let words = line.split(|ch: char| !ch.is_alphanumeric());
+    let words = words
+        .filter(|word| !is_number(word))
+        .map(|word| word.replace(char::is_numeric, ""));
+    Vec::from_iter(words.filter(|word| !word.is_empty())).join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_numbers_may_differ() {
+        let of = |output| Symptom::new("exit 1", output, &[]);
+        assert_eq!(
+            of("=== 1 error in 9.5s ===\n<Conn at 0x7f3a>"),
+            of("== 1 error in 12s ==\n\n<Conn at 0x7be0>\n")
+        );
+        assert_ne!(of("no such file\n1 error"), of("order lost\n1 error"));
+        assert_ne!(of("lost"), Symptom::new("exit 2", "lost", &[]));
+        assert_ne!(
+            of("lost"),
+            Symptom::new("exit 1", "lost", &["sum".to_owned()])
+        );
+        assert_eq!(of(" \n"), None);
+    }
+}
