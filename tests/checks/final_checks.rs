@@ -107,7 +107,8 @@ const UNDECIDED: &str = "command-undecided";
 
 #[apply(simulated!)]
 fn a_check_that_fails_without_the_run_is_a_fault_of_the_test() {
-    let broken = "echo \"no driver in $(pwd -P) after $(date +%N) ns\"; exit 1";
+    let broken =
+        "echo \"no driver in $(pwd -P), $(pwd -P | tr -c / x), after $(date +%N) ns\"; exit 1";
     let output = Shop::new()
         .setup("echo old >version")
         .check("driver", "retry: false", broken)
@@ -147,7 +148,7 @@ fn a_check_that_depends_on_the_run_is_violated() {
             "mock",
             format!("redis-cli -p 7000 ping 2>&1 | grep -q never {complain}"),
         ),
-        ("load", format!("test ! -s sold {complain}")),
+        ("files", format!("test ! -s sold {complain}")),
         (
             "node",
             format!("test ! -e /run/s1/appendonlydir {complain}"),
@@ -216,7 +217,7 @@ fn a_failure_needs_five_successes_in_a_row() {
 fn a_retry_keeps_what_a_background_process_wrote() {
     // The worker appends to a file of the load while the first attempt runs.
     let worker = "(until [ -e asked ]; do sleep 0.05; done; echo shipped >>sold; touch answered; sleep 999) &";
-    let check = "grep -q shipped sold && exit; touch asked; until [ -e answered ]; do sleep 0.05; done; exit 1";
+    let check = "grep -q shipped sold && exit; touch asked; timeout 5 sh -c 'until [ -e answered ]; do sleep 0.05; done'; exit 1";
     Shop::new()
         .setup(worker)
         .check("shipped", "", check)

@@ -1,6 +1,6 @@
 //! The verdicts of a description's own commands. Each check has its command's name. docs/commands.md gives the rules.
 
-use paxosctl_text::{count, sanitize, time, timestamp, truncate};
+use paxosctl_text::{count, message, sanitize, time, timestamp, truncate};
 
 use super::context::Context;
 use super::error_rate::MAX_CHARS;
@@ -26,13 +26,14 @@ fn describe(failure: &CommandFailure) -> String {
     truncate(&sanitize(&failure.summary()), MAX_CHARS)
 }
 
-/// Like [`describe`], with the end of the output in place of its last line, which seldom names the cause.
+/// Like [`describe`], with all lines of output that are not indented as stack frames are. The last line seldom names the cause.
 fn describe_cause(failure: &CommandFailure) -> String {
-    let output = failure
-        .output
-        .iter()
-        .map(|line| format!("\n| {}", sanitize(line)));
-    sanitize(&failure.status) + &String::from_iter(output)
+    let lines = failure.output.iter().map(String::as_str);
+    let lines = Vec::from_iter(lines.filter(|line| !line.starts_with([' ', '\t'])));
+    if lines.is_empty() {
+        return describe(failure);
+    }
+    message(&format!("{}: {}", failure.status, lines.join(" | ")))
 }
 
 fn last_error(tally: &CommandTally) -> String {

@@ -47,6 +47,7 @@ pub use names::{host_names, split_name};
 pub use plain_files::MARKER;
 pub use recreations::CreationLog;
 pub use secret_files::SecretFiles;
+pub use shared::ControlDir;
 
 /// The host from which paxosctl observes the system. No fault affects it.
 pub const OBSERVER: &str = "paxosctl";

@@ -3,9 +3,7 @@
 //! It runs in a twin of the check's host, alone in a network. The twin's directories are below a root of their own, where those
 //! of the nodes are empty and those of the commands are as they were before the load.
 
-use std::path::{Path, PathBuf};
-
-use paxosctl_hosts::{Network, remove_all};
+use paxosctl_hosts::Network;
 
 use super::files::Files;
 use super::junit::Report;
@@ -14,9 +12,8 @@ use super::symptom::Symptom;
 use crate::backend::external::commands::execution::Invocation;
 use crate::backend::external::error::StartError;
 use crate::backend::external::host::Exec;
-use crate::backend::external::node_map::{NodeMap, assertion_files};
+use crate::backend::external::node_map::{ControlDir, NodeMap, assertion_files};
 use crate::backend::external::server::Server;
-use crate::private_fs;
 
 /// The fields are dropped in their order, so the host ends before its directories are removed.
 #[derive(Debug)]
@@ -25,45 +22,26 @@ pub(super) struct Control {
     execution: Option<(Exec, Listing)>,
     host: Server,
     map: NodeMap,
-    /// The part of a path that tells the twin of a file from the original.
-    infix: String,
-    _root: Root,
-}
-
-#[derive(Debug)]
-struct Root(PathBuf);
-
-impl Drop for Root {
-    fn drop(&mut self) {
-        let _ = remove_all(&self.0);
-    }
+    _dir: ControlDir,
 }
 
 impl Control {
     /// # Errors
     /// The host cannot be created.
     pub fn new(original: &Server, run: &NodeMap, files: &Files) -> Result<Control, StartError> {
-        let map = run.for_control();
-        let root = Root(map.root().to_owned());
-        let servers = map.servers.iter().map(|server| &server.name);
-        for node in servers.chain(map.description.sidecars.keys()) {
-            let dir = map.data(node);
-            private_fs::make_dir(&dir).map_err(|error| StartError::File(dir, error))?;
-        }
-        files.copy_initial(run.root(), &root.0);
+        let (map, dir) = run.for_control()?;
+        files.copy_initial(run.root(), map.root());
         let host = Server::with_spec(
             &original.name,
             original.spec.clone(),
             &map,
             &Network::start(0)?,
         )?;
-        let infix = root.0.strip_prefix(run.root()).unwrap_or(&root.0);
         Ok(Control {
             execution: None,
             host,
             map,
-            infix: Path::new("/").join(infix).display().to_string(),
-            _root: root,
+            _dir: dir,
         })
     }
 
@@ -84,7 +62,7 @@ impl Control {
     pub fn reproduces(&mut self, symptom: &Symptom) -> Option<bool> {
         let (exec, before) = self.execution.as_mut()?;
         let status = exec.try_wait(&mut self.host.sandbox)?.status;
-        let as_original = |text: &String| text.replace(&self.infix, "");
+        let as_original = |text: &String| ControlDir::as_original(text);
         let report = Report::read(Listing::of([self.map.shared_dir()]).difference(before));
         let tests = Vec::from_iter(report.failed_tests.iter().map(as_original));
         let output = as_original(&exec.output().join("\n"));

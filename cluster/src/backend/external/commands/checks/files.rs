@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use super::StateDir;
 use super::junit::Report;
 use super::snapshot::{Contents, Listing};
+use crate::private_fs;
 
 /// The memory for the files from before the load. Most of those never change, and so need no copy.
 const INITIAL_BYTES: u64 = 8 << 20;
@@ -118,13 +119,19 @@ impl Files {
     /// Copies the state from before the load to the places below `twin` that correspond to those below `root`. An entry that
     /// cannot be copied is omitted.
     pub fn copy_initial(&self, root: &Path, twin: &Path) {
-        for (path, version) in self.initial.iter().flat_map(|listing| &listing.0) {
-            if let Some((dir, relative)) = self.locate(path)
-                && let Ok(stored) = dir.stored.strip_prefix(root)
-            {
-                let _ = self
-                    .contents
-                    .write(path, version, twin, &stored.join(relative));
+        let entries = self.initial.iter().flat_map(|listing| &listing.0);
+        for dir in &self.dirs {
+            let copy = dir
+                .stored
+                .strip_prefix(root)
+                .map(|stored| twin.join(stored));
+            let Some(copy) = copy.ok().filter(|copy| private_fs::make_dir(copy).is_ok()) else {
+                continue;
+            };
+            for (path, version) in entries.clone() {
+                if let Ok(relative) = path.strip_prefix(&dir.written) {
+                    let _ = self.contents.write(path, version, &copy, relative);
+                }
             }
         }
     }
