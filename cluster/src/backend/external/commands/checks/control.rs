@@ -3,6 +3,8 @@
 //! It runs in a twin of the check's host, alone in a network. The twin's directories are below a root of their own, where those
 //! of the nodes are empty and those of the commands are as they were before the load.
 
+use std::ffi::OsString;
+
 use paxosctl_hosts::Network;
 
 use super::files::Files;
@@ -12,7 +14,7 @@ use super::symptom::Symptom;
 use crate::backend::external::commands::execution::Invocation;
 use crate::backend::external::error::StartError;
 use crate::backend::external::host::Exec;
-use crate::backend::external::node_map::{ControlDir, NodeMap, assertion_files};
+use crate::backend::external::node_map::{ControlDir, NodeMap};
 use crate::backend::external::server::Server;
 
 /// The fields are dropped in their order, so the host ends before its directories are removed.
@@ -45,14 +47,19 @@ impl Control {
         })
     }
 
+    /// Starts the command. `sdk_env` is the original's, since a failure may print its environment. The control cannot write the
+    /// run's file of assertions that it names.
+    ///
     /// # Errors
     /// The command cannot start.
-    pub fn start(&mut self, invocation: Invocation, is_in_image: bool) -> Result<(), StartError> {
-        let mut sdk_env = Vec::new();
-        assertion_files::assign_file(&mut sdk_env, &self.host.name, is_in_image, &self.map);
+    pub fn start(
+        &mut self,
+        invocation: Invocation,
+        sdk_env: &[(OsString, OsString)],
+    ) -> Result<(), StartError> {
         let before = Listing::of([self.map.shared_dir()]);
         self.execution = Some((
-            invocation.start(&mut self.host, &self.map, &sdk_env)?,
+            invocation.start(&mut self.host, &self.map, sdk_env)?,
             before,
         ));
         Ok(())

@@ -371,7 +371,8 @@ impl Commands {
             self.invocation(suspect.entry, &final_attempt(), nodes.map(), journal)?;
         invocation.timeout = suspect.timeout;
         suspect.executions -= 1;
-        control.start(invocation, place.is_in_image)
+        let sdk_env = self.sdk_env.get(&(place.host.clone(), place.is_in_image));
+        control.start(invocation, sdk_env.map_or(&[], Vec::as_slice))
     }
 
     fn state_dirs(&self, nodes: &Nodes) -> Vec<StateDir> {
