@@ -114,20 +114,26 @@ pub(super) fn parse_env_file(
     budget: &Budget,
 ) -> Result<BTreeSet<String>, (usize, EnvFileError)> {
     let mut missing = BTreeSet::new();
-    let mut lines = text.lines().zip(1..);
-    while let Some((line, number)) = lines.next() {
+    let (mut rest, mut number, mut counted) = (text.trim_start(), 1, 0);
+    while !rest.is_empty() {
+        let offset = text.len() - rest.len();
+        number += text[counted..offset].matches('\n').count();
+        counted = offset;
         let invalid = |reason| (number, EnvFileError::Invalid(reason));
-        let line = line.trim_start();
-        let exported = line.strip_prefix("export");
-        let exported = exported.filter(|rest| rest.starts_with(char::is_whitespace));
-        let line = exported.unwrap_or(line);
-        if line.trim().is_empty() || line.starts_with('#') {
+        // A statement ends with its line, or with its closing quote.
+        let from_line = rest;
+        let line = rest.split('\n').next().unwrap_or(rest);
+        rest = rest[line.len()..].trim_start();
+        if line.starts_with('#') {
             continue;
         }
         let (name, value) = match line.split_once(['=', ':']) {
-            Some((name, value)) => (name.trim(), Some(value.trim_start())),
-            None => (line.trim(), None),
+            Some((name, value)) => (name, Some(value.trim_start())),
+            None => (line, None),
         };
+        let exported = name.strip_prefix("export");
+        let exported = exported.filter(|rest| rest.starts_with(char::is_whitespace));
+        let name = exported.unwrap_or(name).trim();
         if name.is_empty() || name.contains(char::is_whitespace) {
             return Err(invalid(format!("`{name}` is not a valid variable name")));
         }
@@ -139,15 +145,15 @@ pub(super) fn parse_env_file(
         let value = match value.map(|value| (value.chars().next(), value)) {
             None => outer(name).map(Ok),
             Some((Some(quote @ ('"' | '\'')), value)) => {
-                let more = lines.by_ref().map(|(line, _)| line);
-                let text = quoted(quote, &value[1..], more).ok_or("unclosed quote".to_owned());
-                Some(text.and_then(|text| {
-                    if quote == '"' {
-                        expand(&text)
-                    } else {
-                        Ok(text)
-                    }
-                }))
+                let inside = &from_line[line.len() - value.len() + 1..];
+                let closed = quoted(quote, inside);
+                let (text, after) = closed.ok_or_else(|| invalid("unclosed quote".to_owned()))?;
+                rest = after.trim_start();
+                Some(if quote == '"' {
+                    expand(&text)
+                } else {
+                    Ok(text)
+                })
             }
             Some((_, value)) => {
                 let value = value.split(" #").next().unwrap_or(value);
@@ -164,27 +170,38 @@ pub(super) fn parse_env_file(
     Ok(missing)
 }
 
-/// Reads a value up to its closing quote, which may be on a later line.
-fn quoted<'a>(quote: char, first: &'a str, more: impl Iterator<Item = &'a str>) -> Option<String> {
-    let mut text = String::new();
-    for line in [first].into_iter().chain(more) {
-        let mut chars = line.chars();
-        while let Some(ch) = chars.next() {
-            match (ch, (ch == '\\').then(|| chars.next()).flatten()) {
-                _ if ch == quote => return Some(text),
-                (_, Some(next)) if next == quote => text.push(next),
-                (_, Some(next))
-                    if quote == '"'
-                        && let Some(meaning) = unescape(next) =>
-                {
-                    text.push_str(meaning)
+/// Reads a value up to its closing quote, which may be on a later line. Also returns the text after the quote.
+fn quoted(quote: char, inside: &str) -> Option<(String, &str)> {
+    let (mut text, mut rest) = (String::new(), inside);
+    loop {
+        let (plain, special) = rest.split_at(rest.find([quote, '\\'])?);
+        text += plain;
+        let Some(escaped) = special.strip_prefix('\\') else {
+            return Some((text, &special[1..]));
+        };
+        let next = escaped.chars().next()?;
+        rest = &escaped[next.len_utf8()..];
+        match (next, unescape(next)) {
+            _ if next == quote => text.push(quote),
+            (_, Some(meaning)) if quote == '"' => text += meaning,
+            ('0', _) if quote == '"' => match octal_byte(rest) {
+                Some((byte, after)) => {
+                    text.push(byte.into());
+                    rest = after;
                 }
-                (_, next) => text.extend([ch].into_iter().chain(next)),
-            }
+                // Compose drops the zero of an invalid escape.
+                None => text.push('\\'),
+            },
+            _ => text.extend(['\\', next]),
         }
-        text.push('\n');
     }
-    None
+}
+
+/// Splits three octal digits off a text.
+fn octal_byte(text: &str) -> Option<(u8, &str)> {
+    let (digits, rest) = text.split_at_checked(3)?;
+    let byte = u8::from_str_radix(digits, 8).ok()?;
+    (!digits.starts_with('+')).then_some((byte, rest))
 }
 
 /// The meaning of a character after a backslash, in double quotes. The result is still to be interpolated.
@@ -259,5 +276,27 @@ mod tests {
             parse_env_file("A=1\nB=\"x\n", &lookup, &mut BTreeMap::new(), &budget),
             Err((2, EnvFileError::Invalid("unclosed quote".into())))
         );
+    }
+
+    #[test]
+    fn quoted_values_are_read_as_compose_does_it() {
+        let parse = |text: &str| {
+            let mut all = BTreeMap::new();
+            parse_env_file(text, &lookup, &mut all, &Budget::default())?;
+            let pairs = all.iter().map(|(name, value)| format!("{name}={value}"));
+            Ok(Vec::from_iter(pairs).join("|"))
+        };
+        for (text, variables) in [
+            (r#"X="\0132\0351\01011""#, "X=ZéA1"),
+            (r#"X="\012 \0400 \0189 \\0132""#, r"X=\12 \400 \189 \0132"),
+            (r"X='\0132\'s'", r"X=\0132's"),
+            ("X='1' Y=\"2\"\texport Z=3 4 # note", "X=1|Y=2|Z=3 4"),
+            ("X=\"1\"# Y=2\nZ=\nW=", "W=|X=1|Z="),
+            ("X='1\r\n2'\r\nY=3\r\n", "X=1\r\n2|Y=3"),
+        ] {
+            assert_eq!(parse(text), Ok(variables.to_owned()), "{text}");
+        }
+        let error = EnvFileError::Invalid("`two words` is not a valid variable name".into());
+        assert_eq!(parse("\nX='1\n2' two words"), Err((3, error)));
     }
 }
