@@ -1,4 +1,6 @@
 //! Tests that the secrets and variables of a Compose project are saved as references.
+//!
+//! The environment overrides `.env`, so the variables have a prefix that a caller's own do not have.
 
 use super::secrets::resolve_secret;
 use crate::passwords::{Sources, references};
@@ -9,23 +11,23 @@ const COMPOSE: &str = "
 services:
   db:
     image: postgres
-    command: postgres --password ${DB} -x${API_TOKEN}
+    command: postgres --password ${KV_DB} -x${KV_API_TOKEN}
     env_file: [db.env, {path: raw.env, format: raw}]
     environment:
       POSTGRES_USER: postgres
-      POSTGRES_PASSWORD: ${DB}
-      URL: postgres://postgres:${DB}@db/postgres
-      LEVEL: ${LEVEL}
+      POSTGRES_PASSWORD: ${KV_DB}
+      URL: postgres://postgres:${KV_DB}@db/postgres
+      KV_LEVEL: ${KV_LEVEL}
     secrets: [license, {source: key, target: /etc/key}]
-secrets: {license: {environment: LICENSE}, key: {file: key.txt}}
+secrets: {license: {environment: KV_LICENSE}, key: {file: key.txt}}
 ";
 
 #[test]
 fn secrets_are_found_in_configurations_and_split_commands() {
     let dir = tempfile::tempdir().expect("a directory");
     let here = dir.path();
-    let compose = "services: {db: {image: redis, command: 'db ${A_PASSWORD} ${B_PASSWORD} --auth x-${UNSET:-${C}}', \
-                       volumes: ['./r.conf:/r.conf'], configs: [c]}}\nconfigs: {c: {content: 'MasterAuth x-${D}'}}";
+    let compose = "services: {db: {image: redis, command: 'db ${KV_A_PASSWORD} ${KV_B_PASSWORD} --auth x-${KV_UNSET:-${KV_C}}', \
+                       volumes: ['./r.conf:/r.conf'], configs: [c]}}\nconfigs: {c: {content: 'MasterAuth x-${KV_D}'}}";
     for (name, text) in [
         ("compose.yml", compose),
         (
@@ -34,7 +36,7 @@ fn secrets_are_found_in_configurations_and_split_commands() {
         ),
         (
             ".env",
-            "A_PASSWORD='hidden1 hidden2'\nB_PASSWORD='hidden\\3'\nC=hidden4\nD=hidden5",
+            "KV_A_PASSWORD='hidden1 hidden2'\nKV_B_PASSWORD='hidden\\3'\nKV_C=hidden4\nKV_D=hidden5",
         ),
         ("r.conf", "# requirepass example\nrequirepass hidden6"),
     ] {
@@ -56,20 +58,20 @@ fn origin_decides_what_becomes_a_reference() {
     let compose = "
 services:
   db:
-    image: redis:${TAG}
-    command: db --threads ${COUNT} --retries 3 --hook=${HOOK} ${OPTIONS}
+    image: redis:${KV_TAG}
+    command: db --threads ${KV_COUNT} --retries 3 --hook=${KV_HOOK} ${KV_OPTIONS}
     env_file: db.env
-    environment: {INHERITED: , RENAMED: 'x-${LICENSE}', ZONE: UTC, MODE: '${UNSET:-info}', LOG: '${LEVEL}', URL: 'db://a:literal@${HOST}/'}
+    environment: {KV_INHERITED: , RENAMED: 'x-${KV_LICENSE}', KV_ZONE: UTC, MODE: '${KV_UNSET:-info}', LOG: '${KV_LEVEL}', URL: 'db://a:literal@${KV_HOST}/'}
     configs: [c]
-configs: {c: {content: 'license ${LICENSE}'}}";
-    let variables = "TAG=7\nCOUNT=3\nHOOK=https://h/hidden1\nOPTIONS='-a hidden2'\nINHERITED=hidden3\nLICENSE=hidden4\n\
-                         ZONE=UTC\nLEVEL=info\nHOST=hidden5\nINNER=hidden7";
+configs: {c: {content: 'license ${KV_LICENSE}'}}";
+    let variables = "KV_TAG=7\nKV_COUNT=3\nKV_HOOK=https://h/hidden1\nKV_OPTIONS='-a hidden2'\nKV_INHERITED=hidden3\nKV_LICENSE=hidden4\n\
+                         KV_ZONE=UTC\nKV_LEVEL=info\nKV_HOST=hidden5\nKV_INNER=hidden7";
     let description = "version: 1\ncompose: compose.yml\nservers: [db]\nclients: {speaks: redis}\nworkloads: [set]";
     for (name, text) in [
         ("compose.yml", compose),
         ("db.yaml", description),
         (".env", variables),
-        ("db.env", "FROM_FILE=hidden6\nDERIVED=x-${INNER}"),
+        ("db.env", "FROM_FILE=hidden6\nDERIVED=x-${KV_INNER}"),
     ] {
         std::fs::write(here.join(name), text).expect("written");
     }
@@ -83,10 +85,10 @@ configs: {c: {content: 'license ${LICENSE}'}}";
     let short = |text: &str| text.replace("secret:unmasked:", "").replace("@.env", "");
     assert_eq!(
         short(&spec.start[0].command.0.join(" ")),
-        "db --threads {COUNT} --retries 3 --hook={HOOK} {1:OPTIONS} {2:OPTIONS}"
+        "db --threads {KV_COUNT} --retries 3 --hook={KV_HOOK} {1:KV_OPTIONS} {2:KV_OPTIONS}"
     );
-    let values = ["RENAMED", "ZONE", "MODE", "LOG"].map(|name| short(&spec.env[name]));
-    assert_eq!(values, ["x-{LICENSE}", "UTC", "info", "{LEVEL}"]);
+    let values = ["RENAMED", "KV_ZONE", "MODE", "LOG"].map(|name| short(&spec.env[name]));
+    assert_eq!(values, ["x-{KV_LICENSE}", "UTC", "info", "{KV_LEVEL}"]);
     let mut passwords = crate::passwords::Passwords::new();
     passwords.add(&system, &|reference| resolve_secret(reference, here));
     assert_eq!(
@@ -106,13 +108,13 @@ fn secrets_become_references_to_their_sources() {
         ("db.yaml", description),
         (
             ".env",
-            "DB=postgres\nAPI_TOKEN=hidden{1}\nLICENSE=hidden-2\nLEVEL=debug",
+            "KV_DB=postgres\nKV_API_TOKEN=hidden{1}\nKV_LICENSE=hidden-2\nKV_LEVEL=debug",
         ),
         (
             "db.env",
-            "A_PASSWORD='hidden3 three'\nDERIVED=x${API_TOKEN}",
+            "KV_A_PASSWORD='hidden3 three'\nDERIVED=x${KV_API_TOKEN}",
         ),
-        ("raw.env", "B_PASSWORD=hidden4$four"),
+        ("raw.env", "KV_B_PASSWORD=hidden4$four"),
         ("key.txt", "hidden-5\n"),
     ] {
         std::fs::write(here.join(name), text).expect("written");
@@ -123,15 +125,15 @@ fn secrets_become_references_to_their_sources() {
     let spec = system.server_spec("s1");
     assert_eq!(
         spec.start[0].command.0.join(" "),
-        "postgres --password {secret:DB@.env} -x{secret:API_TOKEN@.env}"
+        "postgres --password {secret:KV_DB@.env} -x{secret:KV_API_TOKEN@.env}"
     );
     assert_eq!(
         spec.env["URL"],
-        "postgres://postgres:{secret:DB@.env}@db/postgres"
+        "postgres://postgres:{secret:KV_DB@.env}@db/postgres"
     );
     assert_eq!(
-        [&spec.env["POSTGRES_USER"], &spec.env["LEVEL"]],
-        ["postgres", "{secret:unmasked:LEVEL@.env}"]
+        [&spec.env["POSTGRES_USER"], &spec.env["KV_LEVEL"]],
+        ["postgres", "{secret:unmasked:KV_LEVEL@.env}"]
     );
     let references = Sources::of(&system).references;
     let values = references
@@ -147,15 +149,15 @@ fn secrets_become_references_to_their_sources() {
         ..ComposeProject::default()
     };
     let (scaffold, _) = project.scaffold(None).expect("it is valid");
-    assert!(scaffold.description.contains("password: \"{secret:DB@"));
+    assert!(scaffold.description.contains("password: \"{secret:KV_DB@"));
 
-    let composite = COMPOSE.replace("PASSWORD: ${DB}", "PASSWORD: x-${LICENSE}");
+    let composite = COMPOSE.replace("PASSWORD: ${KV_DB}", "PASSWORD: x-${KV_LICENSE}");
     std::fs::write(here.join("compose.yml"), composite).expect("written");
     let (scaffold, _) = project.scaffold(None).expect("it is valid");
     assert!(
         scaffold
             .description
-            .contains("password: \"x-{secret:LICENSE@")
+            .contains("password: \"x-{secret:KV_LICENSE@")
     );
 }
 
@@ -167,19 +169,19 @@ fn a_variable_is_a_reference_wherever_it_is_interpolated() {
 services:
   db:
     image: redis
-    command: db -p${DB_PASSWORD} --pin id${PIN} --memory ${MEMORY}${UNIT:-mb} -x${UNSET:-${PIN}}${DB_PASSWORD}
+    command: db -p${KV_DB_PASSWORD} --pin id${KV_PIN} --memory ${KV_MEMORY}${KV_UNIT:-mb} -x${KV_UNSET:-${KV_PIN}}${KV_DB_PASSWORD}
     env_file: db.env
-    environment: {LINE: '${LINE}'}
+    environment: {KV_LINE: '${KV_LINE}'}
     configs: [c]
-configs: {c: {environment: LICENSE}}";
-    let variables = "DB_PASSWORD=zq1\nPIN=zq2\nMEMORY=zq3\nLICENSE=zq-license\nTEAM=T1\n\
-                     API_KEY=zq-api-key\nLINE=zq-head-${API_KEY}-zq-tail";
+configs: {c: {environment: KV_LICENSE}}";
+    let variables = "KV_DB_PASSWORD=zq1\nKV_PIN=zq2\nKV_MEMORY=zq3\nKV_LICENSE=zq-license\nKV_TEAM=T1\n\
+                     KV_API_KEY=zq-api-key\nKV_LINE=zq-head-${KV_API_KEY}-zq-tail";
     let description = "version: 1\ncompose: compose.yml\nservers: [db]\nclients: {speaks: redis}\nworkloads: [set]";
     for (name, text) in [
         ("compose.yml", compose),
         ("db.yaml", description),
         (".env", variables),
-        ("db.env", "HOOK=https://h/${TEAM}/zq-hook"),
+        ("db.env", "KV_HOOK=https://h/${KV_TEAM}/zq-hook"),
     ] {
         std::fs::write(here.join(name), text).expect("written");
     }
@@ -197,12 +199,12 @@ configs: {c: {environment: LICENSE}}";
         expand(&spec.start[0].command.0.join(" ")),
         "db -pzq1 --pin idzq2 --memory zq3mb -xzq2zq1"
     );
-    assert_eq!(expand(&spec.env["HOOK"]), "https://h/T1/zq-hook");
-    assert_eq!(expand(&spec.env["LINE"]), "zq-head-zq-api-key-zq-tail");
+    assert_eq!(expand(&spec.env["KV_HOOK"]), "https://h/T1/zq-hook");
+    assert_eq!(expand(&spec.env["KV_LINE"]), "zq-head-zq-api-key-zq-tail");
     let mut passwords = crate::passwords::Passwords::new();
     passwords.add(&system, &|reference| resolve_secret(reference, here));
     assert_eq!(passwords.mask("zq-head zq-api-key"), "zq-head **********");
-    let overridden = |it: &str| (it == "API_KEY").then(|| "another-key".to_owned());
+    let overridden = |it: &str| (it == "KV_API_KEY").then(|| "another-key".to_owned());
     passwords.add(&system, &overridden);
     assert_eq!(passwords.mask("another-key"), "***********");
 }
