@@ -5,6 +5,7 @@
 //! run of the full tier has [`simulated_plans`], and runs each system in real time in [`crate::clients::client_matrix`].
 
 mod backups;
+mod defaults;
 mod installations;
 mod operator;
 mod parts;

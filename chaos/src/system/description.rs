@@ -246,11 +246,18 @@ pub struct Overrides {
 }
 
 impl Overrides {
-    /// Merges `other`, which takes precedence. Environment variables and dependencies accumulate.
+    /// Merges `other`, which takes precedence. Files, environment variables and dependencies accumulate.
     pub(crate) fn merge(&mut self, other: Overrides) {
         self.prepare = other.prepare.or(self.prepare.take());
-        self.files_once = other.files_once.or(self.files_once.take());
-        self.files = other.files.or(self.files.take());
+        for (files, added) in [
+            (&mut self.files_once, other.files_once),
+            (&mut self.files, other.files),
+        ] {
+            let Some(added) = added else { continue };
+            let files = files.get_or_insert_default();
+            files.retain(|file| added.iter().all(|new| new.path != file.path));
+            files.extend(added);
+        }
         self.start = other.start.or(self.start.take());
         self.restart = other.restart.or(self.restart.take());
         if let Some(env) = other.env {

@@ -200,12 +200,12 @@ impl Description {
     /// Adds a file for each server, replacing any file with the same path.
     pub(crate) fn put_file(&mut self, file: FileTemplate) {
         let mut is_replaced = false;
-        for role in self.roles() {
-            let own = self.only.entry(role.name).or_default();
+        let roles = self.roles();
+        for (node, own) in &mut self.only {
             let files = own.files.iter_mut().chain(&mut own.files_once).flatten();
             for known in files.filter(|known| known.path == file.path) {
                 *known = file.clone();
-                is_replaced = true;
+                is_replaced |= roles.iter().any(|role| role.name == *node);
             }
         }
         let servers = &mut self.servers;

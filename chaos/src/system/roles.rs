@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Command, Description, FileTemplate, Overrides, Part, ServerNames};
+use super::{Command, Description, Overrides, Part, ServerNames};
 
 /// The largest number of servers of an external system.
 pub const MAX_SERVERS: u16 = 50;
@@ -160,20 +160,15 @@ impl Description {
     /// The shared launch settings with those of a role on top. A role's files add to the shared files.
     pub(super) fn role_settings(&self, role: &str) -> Overrides {
         let mut settings = Overrides::from(self.servers.clone());
-        let mut own = self.only.get(role).cloned().unwrap_or_default();
+        let own = self.only.get(role).cloned().unwrap_or_default();
         if self.role(role).is_some_and(|role| role.part.is_some()) {
             return own;
         }
         let files = [&own.files, &own.files_once].into_iter().flatten();
         let paths: BTreeSet<String> = files.flatten().map(|file| file.path.clone()).collect();
-        for (shared, own) in [
-            (&mut settings.files, &mut own.files),
-            (&mut settings.files_once, &mut own.files_once),
-        ] {
-            let mut files: Vec<FileTemplate> = shared.take().unwrap_or_default();
-            files.retain(|file| !paths.contains(&file.path));
-            files.extend(own.take().unwrap_or_default());
-            *own = Some(files);
+        for shared in [&mut settings.files, &mut settings.files_once] {
+            let shared = shared.get_or_insert_default();
+            shared.retain(|file| !paths.contains(&file.path));
         }
         settings.merge(own);
         settings

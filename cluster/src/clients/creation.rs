@@ -5,6 +5,8 @@ use std::time::Duration;
 use crate::clock::monotonic;
 use crate::output::note;
 
+/// Set for a probe of servers that the built-in client does not use. The PostgreSQL probes then create no tables.
+pub(crate) const NO_CLIENT_ENV: &str = "PAXOSCTL_NO_CLIENT";
 const PREFIX: &str = "paxosctl.created ";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -36,6 +36,8 @@ pub struct Postgres {
     warnings: Warnings,
     /// Statement that begins a multi-step transaction.
     begin: String,
+    /// Whether clients use the servers. Otherwise this is a probe, and leaves an application's database as it is.
+    needs_tables: bool,
     /// Whether the tables are known to exist.
     tables_exist: Cell<bool>,
     /// Transaction keys whose rows are known to exist.
@@ -57,6 +59,7 @@ impl Postgres {
             login: login_from_environment(),
             warnings,
             begin: format!("begin{}", level.unwrap_or_default()),
+            needs_tables: std::env::var_os(creation::NO_CLIENT_ENV).is_none(),
             tables_exist: Cell::new(false),
             with_rows: RefCell::default(),
             has_replica_reads: false,
@@ -126,12 +129,10 @@ impl Protocol for Postgres {
         negotiate_tls(&mut wire, address).await?;
         let mut client = PostgresClient::handshake(wire, &self.login).await?;
         client.warnings = self.warnings;
-        if !self.tables_exist.get() && !is_replica(&mut client).await? {
-            let found = client
-                .query("select to_regclass('paxosctl_register')")
-                .await?;
+        if self.needs_tables && !self.tables_exist.get() && !is_replica(&mut client).await? {
+            let existed = has_tables(&mut client).await?;
             client.query(CREATE_TABLES).await?;
-            if found.first().is_none() {
+            if !existed {
                 creation::announce("the schema of the paxosctl_* tables");
             }
             self.tables_exist.set(true);
@@ -204,21 +205,25 @@ impl Protocol for Postgres {
         })
     }
 
-    /// Checks that the tables exist and that all replicas stream from one primary.
+    /// Checks that the tables exist, if they are needed, and that all replicas stream from one primary.
     async fn ready(&self, servers: &[Address]) -> Result<(), String> {
         // Connecting to the primary creates the tables, and any of the servers may be the primary.
         let mut clients = Vec::new();
         for server in servers {
             clients.push((server, self.connect(server).await?));
         }
+        let read_table = if self.needs_tables {
+            "select count(*) from paxosctl_register where false; "
+        } else {
+            ""
+        };
         for (server, mut client) in clients {
             let named = |reason: &dyn std::fmt::Display| format!("{}: {reason}", server.text);
             let streaming = client
-                .query(
-                    "select count(*) from paxosctl_register where false; \
-                     select case when pg_is_in_recovery() then null \
+                .query(&format!(
+                    "{read_table}select case when pg_is_in_recovery() then null \
                      else (select count(*) from pg_stat_replication where state = 'streaming') end",
-                )
+                ))
                 .await
                 .map_err(|error| named(&error))?
                 .text();
@@ -248,6 +253,11 @@ impl Protocol for Postgres {
             .parse()
             .map_err(|_| protocol_error("PostgreSQL", position.as_bytes()))
     }
+}
+
+pub(super) async fn has_tables(client: &mut PostgresClient) -> Result<bool, OpError> {
+    let found = client.query("select to_regclass('paxosctl_register')");
+    Ok(found.await?.first().is_some())
 }
 
 /// A replica cannot create tables: it gets them from the primary.

@@ -11,15 +11,18 @@ needs:
   rsync: "sudo apt-get install -y rsync"
 
 servers:
+  env: {LANG: C.UTF-8, TZ: UTC}
   # The other servers start from a copy of s1's data.
   after: s1
-  prepare: "mariadb-install-db --no-defaults --datadir={dir}/db --auth-root-authentication-method=normal"
+  prepare: "mkdir db"
   files:
     my.cnf: |
       [mariadbd]
       datadir = {dir}/db
       socket = /tmp/sock
       bind_address = {ip}
+      # Before MariaDB 11.6, the default is latin1.
+      character_set_server = utf8mb4
       binlog_format = ROW
       innodb_autoinc_lock_mode = 2
       wsrep_on = ON
@@ -29,7 +32,7 @@ servers:
       wsrep_sst_method = rsync
     # Clients connect from other hosts, without a password.
     users.sql: |
-      create user root@'%';
+      create user if not exists root@'%';
       grant all on *.* to root@'%';
   start: "mariadbd --defaults-file={dir}/my.cnf"
   # A server aborts if its state transfer fails, and relies on its service manager to restart it.
@@ -39,6 +42,12 @@ servers:
 
 only:
   s1:
+    prepare:
+      - "mariadb-install-db --no-defaults --datadir={dir}/db --auth-root-authentication-method=normal"
+      # Without these tables, CONVERT_TZ returns NULL for a named time zone.
+      - >
+        sh -c '(echo "use mysql;"; mariadb-tzinfo-to-sql --skip-write-binlog /usr/share/zoneinfo) |
+        mariadbd --no-defaults --bootstrap --datadir={dir}/db'
     start: "mariadbd --defaults-file={dir}/my.cnf --wsrep-new-cluster --init-file={dir}/users.sql"
     restart: "mariadbd --defaults-file={dir}/my.cnf"
     ready: {tcp: 3306}

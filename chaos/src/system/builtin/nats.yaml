@@ -7,6 +7,8 @@ needs: {nats-server: "sudo apt-get install -y nats-server"}
 
 lists:
   routes: {each: "nats://{name_or_ip}:6222", join: ", "}
+  # JetStream does not start in a cluster of one server. A list has its separator only if there are several.
+  cluster_if_several: {each: "# {name}", join: "\ninclude cluster.conf\n"}
 
 servers:
   files:
@@ -15,13 +17,15 @@ servers:
       listen: "{ip}:4222"
       http: "{ip}:8222"
       jetstream { store_dir: "{dir}/store" }
+      {cluster_if_several}
+    cluster.conf: |
       cluster { name: paxosctl, listen: "{ip}:6222", routes: [{routes}] }
     # Only a user of the system account may remove a server.
     operator.conf: |
       include nats.conf
       accounts { $SYS { users: [{ user: operator }] } }
   start: nats-server --config {dir}/nats.conf
-  # A stream with three replicas exists, or can be created.
+  # A stream exists, or can be created. In a cluster, it has three replicas.
   ready: {speaks: nats}
 
 # Each client connects to its own server, which forwards requests to the stream's leader.

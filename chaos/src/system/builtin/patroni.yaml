@@ -49,7 +49,7 @@ roles:
     stop: SIGTERM
     ready: {http: {port: 8008, path: /readiness}}
     within: 120s
-    # Creates the tables, and waits until all replicas stream from the primary.
+    # Waits until all replicas stream from the primary, and creates the client's tables if it is used.
     once_ready: "paxosctl speak postgres --ready {postgres:5432}"
   etcd:
     count: 3

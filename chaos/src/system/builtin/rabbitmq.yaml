@@ -12,7 +12,6 @@ lists:
   members: {each: "cluster_formation.classic_config.nodes.{i} = rabbit@{name}", join: "\n"}
 
 servers:
-  prepare: "sh -c 'umask 077; printf paxosctl > .erlang.cookie'"
   files:
     plugins: "[].\n"
     rabbitmq.conf: |
@@ -21,6 +20,10 @@ servers:
       cluster_formation.peer_discovery_backend = classic_config
       {members}
   env:
+    # Without a locale, Erlang takes names and arguments for Latin-1.
+    LANG: C.UTF-8
+    # A cookie file could be missing from a restored directory.
+    ERL_AFLAGS: "-setcookie paxosctl"
     RABBITMQ_NODENAME: "rabbit@{name}"
     RABBITMQ_CONFIG_FILE: "{dir}/rabbitmq.conf"
     RABBITMQ_CONF_ENV_FILE: "{dir}/none"

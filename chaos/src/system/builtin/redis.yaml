@@ -11,8 +11,8 @@ needs:
 servers:
   # Both programs save Sentinel's decisions in their configuration files, so a server restarts in its
   # last role. s1 is the initial master.
-  prepare: "sh -c 'echo replicaof {s1.ip} 6379 > redis.conf'"
   files_once:
+    redis.conf: "replicaof {s1.ip} 6379\n"
     sentinel.conf: |
       port 26379
       bind {ip}
@@ -35,7 +35,7 @@ servers:
     - {run: "redis-cli -h {ip} -p 26379 sentinel debug info-period 10000"}
 
 only:
-  s1: {prepare: "sh -c ': > redis.conf'"}
+  s1: {files_once: {redis.conf: "# The initial master.\n"}}
 
 # Clients get the master from the sentinels, and stay with it until an error. With `wait: 2` a write
 # is acknowledged only if two replicas have it.

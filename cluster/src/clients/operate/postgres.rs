@@ -3,6 +3,7 @@
 use clap::ValueEnum;
 
 use super::super::address::Address;
+use super::super::postgres::has_tables;
 use super::super::postgres_client::{PostgresClient, login_from_environment, negotiate_tls};
 use super::super::sql::SqlConnection;
 use super::super::stream::BufferedStream;
@@ -32,12 +33,19 @@ pub async fn run(action: Action, server: &Address) -> Report {
             .await
             .map(|_| "checkpointed".to_owned()),
         Action::Vacuum => {
-            client
-                .query(&format!("vacuum freeze {}", tables.join(", ")))
-                .await?;
+            // Without a list, the command covers an application's tables.
+            let list = if has_tables(&mut client).await? {
+                tables.join(", ")
+            } else {
+                String::new()
+            };
+            client.query(&format!("vacuum freeze {list}")).await?;
             Ok("vacuumed".to_owned())
         }
         Action::Digest => {
+            if !has_tables(&mut client).await? {
+                return Ok("no tables".to_owned());
+            }
             // Sequences are left out: a replica's run ahead of the primary's.
             let rows = tables
                 .map(|table| format!("select md5('{table}' || t::text) as hash from {table} t"));

@@ -4,9 +4,11 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use paxosctl_engine::system::{ClientAccess, Command, Description, ProtocolSpec, ReadinessProbe};
+use paxosctl_engine::workload::ModelExt;
 
 use super::{ExpandError, NodeMap, ProcessShare};
 use crate::backend::external::error::StartError;
+use crate::clients::creation::NO_CLIENT_ENV;
 use crate::clients::login::{DATABASE_ENV, PASSWORD_ENV, USER_ENV};
 use crate::clients::probes::negative_answer;
 use crate::clients::tls::{CA_ENV, CERT_ENV, ENABLE_ENV, KEY_ENV, SERVER_NAME_ENV};
@@ -33,7 +35,7 @@ fn files_of(access: &ClientAccess, description: &Description) -> Vec<(&'static s
 }
 
 impl NodeMap {
-    /// The variables that `clients` sets for a command at a node: none unless the command is the client or a probe.
+    /// The variables that configure the client or a probe at a node. Other commands get none.
     ///
     /// # Errors
     /// A variable that `{secret:NAME}` refers to is not set.
@@ -43,6 +45,12 @@ impl NodeMap {
         node: &str,
     ) -> Result<Vec<(OsString, OsString)>, ExpandError> {
         let role = self.description.role_of(node).unwrap_or_default();
+        let mut env: Vec<(OsString, OsString)> = Vec::new();
+        if let Some(protocol) = ProtocolSpec::from_command(command)
+            && (role.is_internal || Some(protocol) != self.client_protocol())
+        {
+            env.push((NO_CLIENT_ENV.into(), "1".into()));
+        }
         // A part's commands connect with its own login.
         let part =
             (role.part).filter(|part| role.is_internal || part.access != ClientAccess::default());
@@ -56,11 +64,10 @@ impl NodeMap {
                 || self.acts_as_client(command, node)
         };
         if access == ClientAccess::default() || !connects() {
-            return Ok(Vec::new());
+            return Ok(env);
         }
         let files = files_of(&access, &self.description).into_iter();
         let fill = |text: &str| self.fill(text, node, ProcessShare::WHOLE);
-        let mut env: Vec<(OsString, OsString)> = Vec::new();
         for (name, text) in &access.env {
             env.push((name.into(), fill(text)?.into()));
         }
@@ -81,6 +88,14 @@ impl NodeMap {
         }
         env.extend(files.map(|(name, path)| (name.into(), path.into())));
         Ok(env)
+    }
+
+    /// The protocol of the built-in client, if the run uses one.
+    fn client_protocol(&self) -> Option<&'static ProtocolSpec> {
+        if self.workload.spec().runs_commands {
+            return None;
+        }
+        ProtocolSpec::from_command(&self.description.client)
     }
 
     /// Whether a command talks to the servers as clients do. A built-in probe of another protocol talks to another
