@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, Once, PoisonError, RwLock, RwLockReadGuard};
 
 use paxosctl_engine::passwords::{Matches, Passwords, literal_passwords, overwrite, references};
-use paxosctl_engine::plan::{Plan, resolve_secret};
+use paxosctl_engine::plan::{Plan, dotenv_passwords, resolve_secret};
 use paxosctl_engine::system::{Description, SecretReference, UNMASKED};
 
 use crate::output::note;
@@ -33,13 +33,17 @@ fn secrets() -> RwLockReadGuard<'static, Passwords> {
     SECRETS.read().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// From now on, masks the passwords of a system.
+/// From now on, masks the passwords of a system, and those of the `.env` beside its description.
 pub fn register(description: &Description) {
     let resolve = |reference: &str| secret(reference, description);
     let write =
         |set: &'static RwLock<Passwords>| set.write().unwrap_or_else(PoisonError::into_inner);
     write(&PASSWORDS).add(description, &resolve);
     write(&SECRETS).add_resolved(description, &resolve);
+    for password in dotenv_passwords(&description.here) {
+        write(&PASSWORDS).insert_with_parts(&password);
+        write(&SECRETS).insert_with_parts(&password);
+    }
 }
 
 /// The value of `{secret:REFERENCE}`.
@@ -55,7 +59,7 @@ pub fn secret(reference: &str, description: &Description) -> Option<String> {
 pub fn needs_private_dir(plan: &Plan) -> bool {
     plan.system.description().is_some_and(|description| {
         register(description);
-        !secrets().is_empty() || json(description).contains(&format!("{{secret:{UNMASKED}"))
+        has_secrets() || json(description).contains(&format!("{{secret:{UNMASKED}"))
     })
 }
 
@@ -75,6 +79,10 @@ fn json(description: &Description) -> String {
 /// See [`Passwords::occurs_in`].
 pub fn has_secret(data: &[u8], includes_short: bool) -> bool {
     secrets().occurs_in(data, includes_short)
+}
+
+pub fn has_secrets() -> bool {
+    !secrets().is_empty()
 }
 
 pub fn has_passwords() -> bool {

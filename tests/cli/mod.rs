@@ -2,7 +2,9 @@
 
 mod bench;
 mod command_line;
+mod hidden_secrets;
 mod installed;
+mod misplaced_input;
 mod own_files;
 mod plan_limits;
 #[cfg(debug_assertions)]

@@ -18,7 +18,9 @@ use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use crate::system::Description;
 use search::Patterns;
 pub use search::{Matches, occurrences};
-pub(crate) use sources::{SECRETS_DIR, Sources, is_option, is_secret_variable, passwords_in};
+pub(crate) use sources::{
+    SECRETS_DIR, Sources, is_option, is_secret_variable, passwords_in, passwords_in_source,
+};
 pub use sources::{literal_passwords, references};
 
 /// A shorter base64 or hexadecimal form would match by chance.
@@ -79,7 +81,7 @@ impl Passwords {
     }
 
     /// Adds a secret, and the passwords in it, as in a URL.
-    fn insert_with_parts(&mut self, secret: &str) {
+    pub fn insert_with_parts(&mut self, secret: &str) {
         self.insert(secret);
         sources::passwords_in_secret(secret)
             .iter()
@@ -169,7 +171,7 @@ impl Passwords {
 /// preserved.
 pub(crate) fn mask_source_line(line: &str) -> String {
     let mut masked = line.to_owned();
-    for password in sources::passwords_in_source(line) {
+    for password in passwords_in_source(line) {
         let asterisks = "*".repeat(password.chars().count());
         for range in occurrences(masked.as_bytes(), &password).into_iter().rev() {
             masked.replace_range(range, &asterisks);

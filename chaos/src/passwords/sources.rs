@@ -270,7 +270,7 @@ pub(super) fn passwords_in_secret(text: &str) -> Vec<String> {
 }
 
 /// Like [`passwords_in`], and the values of entries such as `password: x` and `API_KEY=x`.
-pub(super) fn passwords_in_source(line: &str) -> Vec<String> {
+pub(crate) fn passwords_in_source(line: &str) -> Vec<String> {
     /// Bound on the work for a very long line.
     const MAX_ENTRIES: usize = 200;
     let mut found = Vec::new();

@@ -35,6 +35,7 @@ mod header;
 mod history_size;
 mod http_matchers;
 mod json;
+mod kubernetes;
 mod lints;
 mod load;
 mod lower;
@@ -68,7 +69,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-pub use compose::{ComposeProject, Scaffold, resolve_secret};
+pub use compose::{ComposeProject, Scaffold, dotenv_passwords, resolve_secret};
 pub use description::add_arguments;
 #[cfg(test)]
 pub(crate) use description::roles_tests;
@@ -134,6 +135,9 @@ pub fn load(path: &Path) -> Result<Plan, PlanErrors> {
 /// Reads a text file in any supported encoding. `subject` names its role in errors: `the plan`.
 fn read_text(path: &Path, subject: &str) -> Result<String, PlanErrors> {
     let bytes = files::read(path, files::MAX_FILE_BYTES).map_err(|error| {
+        if let Some(errors) = kubernetes::manifest_in(path) {
+            return errors;
+        }
         let help =
             match path_suggestions::nearest(path).filter(|_| error.kind() == ErrorKind::NotFound) {
                 Some(near) => format!("did you mean {}?", near.display()),

@@ -13,6 +13,7 @@ use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess,
 use super::confusables;
 use super::delimiters::{self, MAX_DEPTH};
 use super::error::{Diagnostics, FileId, SourceSpan};
+use super::kubernetes;
 use super::syntax_hints::{self, TAGGED, TOO_LARGE};
 
 /// Approximate size of a node in memory, without its text.
@@ -179,6 +180,9 @@ fn read_with_tags(
         bytes_left: Cell::new(max_bytes),
         ..Lines::new(text)
     };
+    if kubernetes::reject_manifest(&lines.lines, file, errors) {
+        return None;
+    }
     if let Some((line, column)) = delimiters::too_deep(&lines.lines) {
         let message = format!("nesting is deeper than {MAX_DEPTH} levels");
         let help = "is a closing bracket missing on a line above?";
@@ -220,6 +224,9 @@ fn read_with_tags(
     let start = span(file, 1, 1);
     let mut root = slot?.into_node(start);
     fill_spans(&mut root, start);
+    if kubernetes::reject_object(|key| Some(root.value_of(key)?.span), errors) {
+        return None;
+    }
     // The tree is sound despite these errors, and `source_of` needs it for plans that earlier releases accepted.
     confusables::report(&root, errors);
     Some(root)

@@ -11,6 +11,7 @@ mod inputs;
 mod lookup;
 mod manual_faults;
 pub(crate) mod output_dir;
+mod packed;
 mod pid_space;
 pub(crate) mod private_dir;
 mod run_dir;

@@ -1,7 +1,7 @@
 //! The private directory of a run with secrets: the boundary between its servers and the directory that is saved.
 //!
 //! The servers work here, so a kill leaves no secret in the saved directory. Afterwards [`PrivateDir::publish`] moves in
-//! what holds none. The rest stays, unchanged and complete, and the saved run has its path.
+//! what a search shows to hold none. The rest stays, unchanged and complete, and the saved run has its path.
 
 use std::fs::{self, File};
 use std::io;
@@ -15,6 +15,7 @@ use nix::unistd::{Whence, lseek};
 use paxosctl_engine::under_test::format_file_list;
 use serde::{Deserialize, Serialize};
 
+use super::packed::is_packed;
 use super::{NODES_DIR, home, tree};
 use crate::output::note;
 use crate::process::is_in_use;
@@ -114,7 +115,7 @@ impl PrivateDir {
         let describe = || match self.move_in() {
             Ok(files) if files.is_empty() => None,
             Ok(files) => Some(format!(
-                "these files contain a secret or cannot be read, so they are not saved with the run, but kept in {path}: {}",
+                "these files contain a secret or cannot be searched for one, so they are not saved with the run, but kept in {path}: {}",
                 paxosctl_text::sanitize(&format_file_list(&files, MAX_LISTED_FILES))
             )),
             Err(error) => Some(format!("the servers' files remain in {path}: {error}")),
@@ -181,7 +182,7 @@ impl Drop for PrivateDir {
     }
 }
 
-/// The entries at or below a path that have a secret in their name or content, or cannot be read. In the first
+/// The entries at or below a path that have a secret in their name or content, or cannot be searched. In the first
 /// `own_levels`, paxosctl chose the names and masked the texts, and a short secret is a coincidence.
 fn search(path: &Path, own_levels: u32) -> Vec<PathBuf> {
     let is_data = own_levels == 0;
@@ -199,7 +200,7 @@ fn search(path: &Path, own_levels: u32) -> Vec<PathBuf> {
             // An unreadable file holds no secret if it is empty, as the whiteout of overlayfs is.
             return Ok(kind.is_file()
                 && metadata.len() > 0
-                && has_secret(&File::open(path)?, is_data)?);
+                && may_have_secret(&File::open(path)?, is_data)?);
         }
         for entry in fs::read_dir(path)? {
             found.extend(search(&entry?.path(), own_levels.saturating_sub(1)));
@@ -213,8 +214,8 @@ fn search(path: &Path, own_levels: u32) -> Vec<PathBuf> {
     found
 }
 
-/// Skips holes, which make up most of a preallocated log.
-fn has_secret(file: &File, includes_short: bool) -> io::Result<bool> {
+/// Whether a file has a secret, or data that would hide one. Skips holes, which make up most of a preallocated log.
+fn may_have_secret(file: &File, includes_short: bool) -> io::Result<bool> {
     let (mut chunk, mut offset) = (vec![0; CHUNK_BYTES], 0);
     loop {
         offset = match lseek(file, offset, Whence::SeekData) {
@@ -222,7 +223,10 @@ fn has_secret(file: &File, includes_short: bool) -> io::Result<bool> {
             start => start?,
         };
         let length = file.read_at(&mut chunk, offset as u64)?;
-        if redact::has_secret(&chunk[..length], includes_short) {
+        let data = &chunk[..length];
+        if redact::has_secret(data, includes_short)
+            || (redact::has_secrets() && is_packed(data, offset == 0))
+        {
             return Ok(true);
         }
         // A short chunk is the last.
@@ -246,10 +250,10 @@ mod tests {
             let file = tempfile::tempfile().expect("a file");
             file.write_all_at(&vec![b'-'; 2 * CHUNK_BYTES], 0)
                 .expect("written");
-            assert!(!has_secret(&file, true).expect("read"));
+            assert!(!may_have_secret(&file, true).expect("read"));
             file.write_all_at(b"split-by-a-chunk", offset)
                 .expect("written");
-            assert!(has_secret(&file, true).expect("read"), "{offset}");
+            assert!(may_have_secret(&file, true).expect("read"), "{offset}");
         }
     }
 }

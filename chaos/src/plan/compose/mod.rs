@@ -6,6 +6,7 @@
 //! guesses of `guess`, `client` and `topology`.
 
 mod client;
+mod dotenv;
 mod environment;
 mod file;
 mod guess;
@@ -55,6 +56,7 @@ use crate::plan::reader::Reader;
 use crate::plan::yaml::YamlNode;
 use crate::system::{Overrides, RestartPolicy, Sidecar, SidecarLifetime, StartCondition};
 
+pub use dotenv::dotenv_passwords;
 pub use scaffold::{ComposeProject, Scaffold};
 pub(super) use scaffold::{is_compose, refuse_compose};
 pub use secrets::resolve_secret;

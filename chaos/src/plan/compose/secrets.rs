@@ -99,7 +99,7 @@ fn word_references(
 }
 
 /// A pipe could be read only once.
-fn read_regular(path: &Path, limit: u64) -> Option<Vec<u8>> {
+pub(super) fn read_regular(path: &Path, limit: u64) -> Option<Vec<u8>> {
     path.is_file().then(|| files::read(path, limit).ok())?
 }
 

@@ -8,11 +8,11 @@ use super::server_spec::read_overrides;
 use crate::plan::container_values::{host_name, is_free_name, path_in_image, read_address};
 use crate::plan::error::suggest_or_list;
 use crate::plan::node_names::NodeNames;
-use crate::plan::raw::{RawDescription, RawEntry, RawOverrides};
+use crate::plan::raw::{RawDescription, RawEntry, RawOverrides, entry_of};
 use crate::plan::reader::Reader;
 use crate::system::{
-    Command, Container, Description, Mount, MountMode, MountSource, Sidecar, SidecarLifetime,
-    StartCondition, UidMode,
+    ALL_SERVERS, Command, Container, Description, Mount, MountMode, MountSource, ServerSpec,
+    Sidecar, SidecarLifetime, StartCondition, UidMode,
 };
 
 pub(super) fn read_container(
@@ -68,33 +68,75 @@ pub(super) fn check_images(reader: &mut Reader, description: &Description, raw: 
             reader.error(entry.key.span, message, help);
         }
     }
-    // If each server is listed individually, skip the shared spec, which needs no image.
-    let mut specs = match description.fixed_server_count() {
-        Some(_) => {
-            let listed = description
-                .only
-                .keys()
-                .filter(|name| description.role(name).is_none());
-            let nodes = listed.chain(description.sidecars.keys());
-            nodes
-                .map(|node| description.server_spec(node))
-                .collect::<Vec<_>>()
+    // The shared settings need no image if roles or individually listed servers complete them.
+    let is_listed = description.fixed_server_count().is_some();
+    let shared = (!is_listed && description.roles().is_empty()).then_some(ALL_SERVERS);
+    let nodes = description.only.keys().chain(description.sidecars.keys());
+    let nodes = nodes.filter(|node| !is_listed || description.role(node).is_none());
+    let mut reported = Vec::new();
+    for node in nodes.map(String::as_str).chain(shared) {
+        let spec = description.server_spec(node);
+        if spec.container.image.is_some() {
+            continue;
         }
-        None => description.server_specs().collect(),
+        for key in keys_that_need_an_image(&spec) {
+            let entry = setting_of(node, key, description, raw);
+            let Some(entry) = entry.or(raw.servers).or(raw.roles) else {
+                continue;
+            };
+            if !reported.contains(&entry.key.span) {
+                reported.push(entry.key.span);
+                let help = "add image: redis:7, or remove the key; without an image, programs store their data in {dir}";
+                reader.error(entry.key.span, format!("`{key}` needs `image`"), help);
+            }
+        }
     }
-    .into_iter();
-    let lacks_image = specs.any(|spec| {
-        let options = &spec.options;
-        let needs_image = !spec.container.is_empty()
-            || !options.post_start.is_empty()
-            || !options.extra_hosts.is_empty();
-        needs_image && spec.container.image.is_none()
-    });
-    if let Some(entry) = raw.servers.or(raw.roles).filter(|_| lacks_image) {
-        let help = "add image: redis:7; without an image, programs store their data in {dir}";
-        let message = "keys such as `volumes`, `user` and `post_start` need `image`";
-        reader.error(entry.key.span, message, help);
-    }
+}
+
+fn keys_that_need_an_image(spec: &ServerSpec) -> impl Iterator<Item = &'static str> {
+    let Container {
+        image: _,
+        names: _,
+        address: _,
+        entrypoint,
+        volumes,
+        mounts,
+        user,
+        workdir,
+        ids,
+        hostname,
+    } = &spec.container;
+    let keys = [
+        ("entrypoint", entrypoint.is_some()),
+        ("volumes", !volumes.is_empty()),
+        ("mounts", !mounts.is_empty()),
+        ("user", user.is_some()),
+        ("workdir", workdir.is_some()),
+        ("ids", ids.is_some()),
+        ("hostname", hostname.is_some()),
+        ("post_start", !spec.options.post_start.is_empty()),
+        ("extra_hosts", !spec.options.extra_hosts.is_empty()),
+    ];
+    keys.into_iter()
+        .filter_map(|(key, is_set)| is_set.then_some(key))
+}
+
+/// The entry from which a node or a role takes a server key.
+fn setting_of<'a>(
+    node: &str,
+    key: &str,
+    description: &Description,
+    raw: &RawDescription<'a>,
+) -> Option<RawEntry<'a>> {
+    let role = description.role_of(node).map(|role| role.name);
+    let sections = [
+        (raw.sidecars, node),
+        (raw.only, node),
+        (raw.roles, role.as_deref().unwrap_or(node)),
+    ];
+    let own = sections.map(|(section, name)| entry_of(section?.value, name));
+    let mut settings = own.into_iter().chain([raw.servers]).flatten();
+    settings.find_map(|settings| entry_of(settings.value, key))
 }
 
 /// `{/etc/kv.conf: ./kv.conf, /scripts: "./scripts:ro"}`
