@@ -87,7 +87,7 @@ fn command(args: &[&str]) -> Command {
 fn crlf_changes_neither_compose_files_nor_env_files() {
     let dir = project(THREE);
     let read = |line_end: &str| {
-        let variables = "LEVEL=info\nSIZE='1\n2' # two lines\n";
+        let variables = "LEVEL=info\nSIZE=\"1\\n2\" # two lines\n";
         for (name, text) in [("compose.yml", THREE), ("kv.env", variables)] {
             fs::write(dir.path().join(name), text.replace('\n', line_end)).expect("a file");
         }
