@@ -14,7 +14,7 @@ servers:
   env: {LANG: C.UTF-8, TZ: UTC}
   # The other servers start from a copy of s1's data.
   after: s1
-  prepare: "mkdir db"
+  prepare: "sh -c 'mkdir db'"
   files:
     my.cnf: |
       [mariadbd]
