@@ -2,6 +2,7 @@
 
 mod addresses;
 pub mod clocks;
+mod exceptions;
 mod fault_effects;
 mod growth;
 mod heals;
@@ -12,3 +13,4 @@ pub mod overlapping_faults;
 mod processes;
 mod self_reports;
 mod storage_location;
+mod unchanged_servers;

@@ -1,7 +1,7 @@
 //! Decides from a process's exit status and its last output whether it has crashed.
 
 use super::line::{FAULT_NAMES, reports_fault};
-use super::{ExitStatus, go, jvm, other_runtimes, python, rust};
+use super::{ExitStatus, go, jvm, node, other_runtimes, python, rust};
 
 /// An exit that no program intends as an orderly one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,6 +24,7 @@ pub fn crash_markers() -> Vec<&'static str> {
         rust::CRASH_MARKERS,
         python::CRASH_MARKERS,
         jvm::CRASH_MARKERS,
+        node::CRASH_MARKERS,
         other_runtimes::CRASH_MARKERS,
         &FAULT_NAMES,
     ];
@@ -32,18 +33,19 @@ pub fn crash_markers() -> Vec<&'static str> {
 
 /// Whether a process that failed was ended by a panic or an uncaught exception. A program may also log one and go on.
 fn shows_panic(status: &ExitStatus, output: &[String], max_last_lines: usize) -> bool {
-    output.iter().enumerate().any(|(index, line)| {
-        let rest = &output[index + 1..];
-        if go::starts_report(line) {
-            go::is_fatal(status, rest)
-        } else if rust::starts_report(line) {
-            rust::is_fatal(status, rest)
-        } else if python::ends_with_heading(line) {
-            python::is_fatal(rest, max_last_lines)
-        } else {
-            jvm::is_fatal(line) || other_runtimes::is_fatal(line, rest)
-        }
-    })
+    node::is_fatal(output)
+        || output.iter().enumerate().any(|(index, line)| {
+            let rest = &output[index + 1..];
+            if go::starts_report(line) {
+                go::is_fatal(status, rest)
+            } else if rust::starts_report(line) {
+                rust::is_fatal(status, rest)
+            } else if python::ends_with_heading(line) {
+                python::is_fatal(rest, max_last_lines)
+            } else {
+                jvm::is_fatal(line) || other_runtimes::is_fatal(line)
+            }
+        })
 }
 
 impl ExitStatus {

@@ -4,7 +4,7 @@ use paxosctl_text::sanitize;
 
 use super::jvm::{CAUSED_BY, last_exception};
 use super::line::{is_indented, reports_fault, starts_stack_trace};
-use super::{ExitStatus, python};
+use super::{ExitStatus, node, python};
 
 /// Number of a dead process's last output lines that are quoted in the violation.
 const OUTPUT_LINES: usize = 5;
@@ -13,8 +13,10 @@ const STACK_LINES: usize = 12;
 
 /// The last lines, or a stack trace from its message on, and the lines after it.
 pub(crate) fn excerpt(lines: &[String], status: &ExitStatus) -> Vec<String> {
-    let shown = match python::excerpt(lines, OUTPUT_LINES) {
-        Some(traceback) if !status.is_fault() => traceback,
+    let exception =
+        node::excerpt(lines, STACK_LINES).or_else(|| python::excerpt(lines, OUTPUT_LINES));
+    let shown = match exception {
+        Some(exception) if !status.is_fault() => exception,
         _ => printed_excerpt(lines),
     };
     let clean = |line: &String| sanitize(&line.replace('\t', "    "));

@@ -7,6 +7,7 @@
 //! | `line` | What part of a report is a single line? |
 //! | `crash` | Was an exit a crash? |
 //! | `panics` | Which panics and uncaught exceptions does a log report? |
+//! | `python_panics` | Did a Python program catch the exception of a traceback? |
 //! | `tail` | Which lines of a dead process's log does the history keep? |
 //! | `excerpt` | Which of those lines does a violation quote? |
 //! | `name` | Which words of that excerpt identify the crash across runs? |
@@ -21,9 +22,11 @@ mod go;
 mod jvm;
 mod line;
 mod name;
+mod node;
 mod other_runtimes;
 mod panics;
 mod python;
+mod python_panics;
 mod redis;
 mod rust;
 mod tail;
@@ -35,5 +38,6 @@ pub use go::is_goroutine_heading;
 pub use line::{is_indented, is_trace_heading, starts_stack_trace};
 pub use name::constant_words;
 pub(crate) use name::{cause, fatal_message, panic_cause};
-pub use panics::{describe_panic, find_panics, raised_error};
-pub use tail::tail;
+pub use panics::{PanicKind, describe_panic, find_panics, raised_error};
+pub use python_panics::runs_script;
+pub use tail::{is_in_long_report, tail};

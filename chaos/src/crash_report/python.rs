@@ -3,31 +3,20 @@
 use super::jvm::CAUSED_BY;
 use super::line::{count_margin_lines, is_indented, is_message};
 
-const HEADING: &str = "Traceback (most recent call last):";
+pub(super) const HEADING: &str = "Traceback (most recent call last):";
 /// The ends of a program's first frame.
-const IN_MODULE: &str = "in <module>";
-const IN_MAIN_MODULE: &str = "in _run_module_as_main";
-/// A traceback belongs to a message if it begins within this many lines.
-const TRACEBACK_DISTANCE: usize = 3;
-/// The lines that are searched for the end of a traceback.
-const MAX_TRACEBACK_LINES: usize = 500;
+pub(super) const IN_MODULE: &str = "in <module>";
+pub(super) const IN_MAIN_MODULE: &str = "in _run_module_as_main";
+const GROUP_HEADING: &str = "  + Exception Group Traceback (";
 
 pub(super) const CRASH_MARKERS: &[&str] = &[HEADING, IN_MODULE, IN_MAIN_MODULE];
-
-/// The reports of `_thread`, `asyncio` and `socketserver`.
-pub(super) const PANIC_MARKERS: &[&str] = &[
-    "Exception ignored in thread started by",
-    "Task exception was never retrieved",
-    "Exception in callback ",
-    "Exception occurred during processing of request",
-];
 
 pub(super) fn starts_fatal_error(line: &str) -> bool {
     line.starts_with("Fatal Python error: ")
 }
 
 pub(super) fn starts_traceback(line: &str) -> bool {
-    line.starts_with("Traceback (")
+    line.starts_with("Traceback (") || line.starts_with(GROUP_HEADING)
 }
 
 /// Whether a line ends with the heading of a traceback. Unfinished output, or the name of an exception group, may precede it.
@@ -54,15 +43,6 @@ fn is_outermost_frame(frame: &str) -> bool {
 pub(super) fn is_fatal(rest: &[String], max_last_lines: usize) -> bool {
     rest.first().is_some_and(|frame| is_outermost_frame(frame))
         && count_margin_lines(rest) <= max_last_lines
-}
-
-/// The exception of a traceback that begins in the first few of these lines.
-pub(super) fn next_exception(mut lines: impl Iterator<Item = String>) -> Option<String> {
-    let mut first_lines = lines.by_ref().take(TRACEBACK_DISTANCE);
-    first_lines.find(|line| starts_traceback(line))?;
-    lines
-        .take(MAX_TRACEBACK_LINES)
-        .find(|line| !line.starts_with(' '))
 }
 
 /// The exception of the last traceback.
@@ -110,7 +90,7 @@ impl Traceback {
 }
 
 /// A line without the box that Python draws around the tracebacks of an exception group; `None` for the top or bottom of the box.
-fn unboxed(line: &str) -> Option<&str> {
+pub(super) fn unboxed(line: &str) -> Option<&str> {
     match line.strip_prefix(' ').map(str::trim_start) {
         Some(text) if text.starts_with("+-") => None,
         Some(text) => text.strip_prefix("| ").or(Some(line)),

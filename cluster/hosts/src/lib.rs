@@ -37,7 +37,7 @@ pub use paxosctl_faults::link::{
     Distribution, LinkFault, LinkHits, LinkRules, LinkRulesError, PortRange, PortRangeError, Rule,
     Side,
 };
-pub use paxosctl_sim::lineage::ChildCrash;
+pub use paxosctl_sim::lineage::{ChildCrash, ChildEnd};
 pub use rootfs::{Access, Mount, RootFs};
 pub use sandbox::enter::{enter, enter_image};
 pub use sandbox::filesystem::short_dir;

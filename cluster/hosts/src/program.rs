@@ -4,7 +4,6 @@ use std::env::split_paths;
 use std::ffi::OsStr;
 use std::fs;
 use std::io::ErrorKind;
-use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -20,7 +19,7 @@ use crate::sandbox::init_protocol::ProgramSpec;
 
 /// Builds the command with a clean environment, and `HOME` set to its working directory. If that is the host's
 /// directory under any path, `own` is used.
-pub(super) fn command(start: &ProgramSpec, own: &Path, stdout: Option<&OwnedFd>) -> Command {
+pub(super) fn command(start: &ProgramSpec, own: &Path) -> Command {
     let inode = |path: &Path| fs::metadata(path).map(|dir| (dir.dev(), dir.ino())).ok();
     let is_own = inode(own).is_some_and(|own| Some(own) == inode(Path::new(&start.dir)));
     let dir = match is_own {
@@ -30,10 +29,6 @@ pub(super) fn command(start: &ProgramSpec, own: &Path, stdout: Option<&OwnedFd>)
     let mut argv = start.argv.iter();
     let mut command = Command::new(argv.next().cloned().unwrap_or_default());
     command.args(argv).env_clear();
-    if let Some(stdout) = stdout {
-        // A filter needs the privileges that entering an image gives up.
-        crate::line_buffering::prepare(&mut command, stdout);
-    }
     if let Some(role) = start.role.clone() {
         let dir = PathBuf::from(&start.dir);
         // SAFETY: the process that spawns programs in a host is single-threaded, so the child is not limited to

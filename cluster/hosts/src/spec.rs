@@ -28,6 +28,8 @@ pub struct HostSpec {
     pub has_clock: bool,
     /// Whether [`Host::take_child_crashes`](crate::Host::take_child_crashes) is to report the crashes of its programs' descendants.
     pub observes_children: bool,
+    /// Whether C libraries flush each line that they print to a pipe with the sticky bit.
+    pub flushes_lines: bool,
     /// The names and addresses of all hosts of the network. A host may have several names, and several hosts may share
     /// one.
     pub names: Vec<(String, Ipv4Addr)>,
@@ -49,6 +51,7 @@ impl HostSpec {
             disk: None,
             has_clock: false,
             observes_children: false,
+            flushes_lines: false,
             names: Vec::new(),
             dirs: Vec::new(),
             writable: Vec::new(),
@@ -99,6 +102,7 @@ impl Setup {
             names,
             has_dynamic_names: false,
             dir: canonical(&spec.dir)?,
+            flushes_lines: spec.flushes_lines,
             has_disk: spec.disk.is_some(),
             dirs: (spec.dirs.iter())
                 .map(|(name, dir)| (client_dir_name(name), dir.into()))

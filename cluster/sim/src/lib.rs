@@ -17,6 +17,7 @@ pub mod lineage;
 pub mod mount_table;
 mod placement;
 pub mod platform;
+pub mod stdio;
 mod summary;
 mod supervisor;
 mod symbols;

@@ -22,16 +22,52 @@ pub const CRASH_SIGNALS: [i32; 7] = [
 /// The limit that stands for PID 0. No machine is configured with a limit near it.
 const MARK_BASE: u64 = 1 << 32;
 
-/// A descendant of a program died of one of [`CRASH_SIGNALS`] that no other process sent.
+/// The exit code of Python after an uncaught exception.
+pub const PYTHON_FAILURE_CODE: i32 = 1;
+/// The arguments of an interpreter that are reported, and the characters of each.
+const MAX_ARGUMENTS: usize = 8;
+const MAX_ARGUMENT_CHARS: usize = 100;
+
+/// The way in which a descendant of a program ended.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum ChildEnd {
+    /// It died of one of [`CRASH_SIGNALS`] that no other process sent.
+    Signal(i32),
+    /// A Python interpreter with these arguments exited with [`PYTHON_FAILURE_CODE`]. Python alone prints an uncaught exception
+    /// as a program prints one that it has handled, so the exit codes of other programs are not needed.
+    PythonFailure(Vec<String>),
+}
+
+/// A descendant of a program ended abnormally.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ChildCrash {
     /// The program's PID inside its host.
     pub program: i32,
     /// The descendant's command name.
     pub name: String,
-    pub signal: i32,
+    pub end: ChildEnd,
     /// On the harness's monotonic clock.
     pub at: Duration,
+}
+
+impl ChildCrash {
+    pub fn signal(&self) -> Option<i32> {
+        match self.end {
+            ChildEnd::Signal(signal) => Some(signal),
+            ChildEnd::PythonFailure(_) => None,
+        }
+    }
+}
+
+/// The first arguments of a Python interpreter, without their directories. `None` for another program.
+/// `command_line` is the text of `/proc/PID/cmdline`.
+pub fn python_arguments(command_line: &str) -> Option<Vec<String>> {
+    let mut words = command_line.split_terminator('\0').map(|word| {
+        let name = word.rsplit('/').next().unwrap_or_default();
+        String::from_iter(name.chars().take(MAX_ARGUMENT_CHARS))
+    });
+    let is_python = words.next()?.starts_with("python");
+    is_python.then(|| words.take(MAX_ARGUMENTS).collect())
 }
 
 /// Makes this process a program. It only makes system calls, and so may run between `fork` and `execve`.

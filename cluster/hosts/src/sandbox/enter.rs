@@ -149,10 +149,10 @@ fn join_and_run(arguments: Vec<OsString>, is_in_image: bool) -> Result<ExitStatu
     set_no_new_privs().map_err(to_failure)?;
     // A command without the host's clock is better than no command.
     if let Ok(Some(mut tracer)) = tracer {
-        tracer.install(None, None);
+        tracer.install(None, None, false);
     }
     let name = gethostname().map_err(to_failure)?;
-    let mut command = program::command(&start, &short_dir(&name.to_string_lossy()), None);
+    let mut command = program::command(&start, &short_dir(&name.to_string_lossy()));
     // SAFETY: the closure only makes a system call.
     unsafe { command.pre_exec(|| Ok(set_pdeathsig(Signal::SIGKILL)?)) };
     let pid = program::spawn(command, &start)?;

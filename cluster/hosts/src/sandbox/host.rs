@@ -151,7 +151,8 @@ impl Host {
             // The supervisor does the tracer's work.
             _ if guest::is_simulated() => None,
             true => Some(reexec::TRACER_WITH_CLOCK),
-            false => (disk.is_some() || crashes.is_some()).then_some(reexec::TRACER),
+            false => (disk.is_some() || crashes.is_some() || spec.flushes_lines)
+                .then_some(reexec::TRACER),
         };
         let ids = image.filter(|image| image.has_many_ids);
         let args = [Some(&*spec.name), traced, ids.map(|_| reexec::MANY_IDS)];

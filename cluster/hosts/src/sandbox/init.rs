@@ -121,7 +121,11 @@ impl Init<'_> {
         // Without a tracer, this closes the channel for crashes.
         let crashes = files.next().filter(|_| tracer.is_some());
         if let Some(tracer) = &mut tracer {
-            tracer.install(setup.has_disk.then(|| setup.dir.clone()), crashes);
+            tracer.install(
+                setup.has_disk.then(|| setup.dir.clone()),
+                crashes,
+                setup.flushes_lines,
+            );
         }
         if guest::is_simulated() && setup.has_disk {
             guest::on_sync(&setup.dir, crate::disk::SYNC_ALL_XATTR);
@@ -300,7 +304,7 @@ impl Init<'_> {
                 self.covered.expose(arg)?;
             }
         }
-        let mut command = program::command(start, &self.dir, Some(&output));
+        let mut command = program::command(start, &self.dir);
         command.stdin(input).stdout(output).stderr(errors);
         let prepare = || {
             mark_program();

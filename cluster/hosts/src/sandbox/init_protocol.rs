@@ -22,6 +22,7 @@ pub(crate) struct Setup {
     pub dir: OsString,
     /// Whether the directory is on a FUSE disk that the owner serves.
     pub has_disk: bool,
+    pub flushes_lines: bool,
     /// The directories of other hosts, which can be read here.
     pub dirs: Vec<(String, OsString)>,
     /// Further directories that may be written.

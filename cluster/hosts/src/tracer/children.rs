@@ -15,7 +15,9 @@ use nix::libc::{self, c_long};
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use paxosctl_faults::monotonic;
-use paxosctl_sim::lineage::{CRASH_SIGNALS, ChildCrash, program_of};
+use paxosctl_sim::lineage::{
+    CRASH_SIGNALS, ChildCrash, ChildEnd, PYTHON_FAILURE_CODE, program_of, python_arguments,
+};
 
 use super::procfs::Proc;
 use super::ptrace::Thread;
@@ -26,11 +28,14 @@ use crate::sandbox::channel::Channel;
 pub const BIRTH_CALLS: [c_long; 2] = [libc::SYS_set_robust_list, libc::SYS_set_tid_address];
 /// Go's runtime begins with `sched_getaffinity`, for a set of this many bytes. Other programs make that call at any time.
 pub const GO_CPU_SET_BYTES: i32 = 8192;
-/// The calls that signal a process. The signal is their second argument.
-pub const KILL_CALLS: [c_long; 3] = [
-    libc::SYS_kill,
-    libc::SYS_rt_sigqueueinfo,
-    libc::SYS_pidfd_send_signal,
+/// The calls that signal a process or one of its threads, each with the index of the signal among its arguments.
+pub const KILL_CALLS: [(c_long, u32); 6] = [
+    (libc::SYS_kill, 1),
+    (libc::SYS_rt_sigqueueinfo, 1),
+    (libc::SYS_pidfd_send_signal, 1),
+    (libc::SYS_tkill, 1),
+    (libc::SYS_tgkill, 2),
+    (libc::SYS_rt_tgsigqueueinfo, 2),
 ];
 
 /// The time for which a signal from another process explains a death. A handler may write a report before it raises the signal again.
@@ -39,6 +44,10 @@ const HANDLER_TIME: Duration = Duration::from_secs(10);
 const ANY_PROCESS: i32 = 0;
 /// The index of `exit_code` among the fields of `/proc/PID/stat`.
 const EXIT_CODE_FIELD: usize = 51;
+
+pub fn is_kill_call(number: c_long) -> bool {
+    KILL_CALLS.iter().any(|(call, _)| *call == number)
+}
 
 /// Whether this kernel keeps the exit status for a pidfd.
 pub fn can_observe_children() -> bool {
@@ -65,6 +74,7 @@ struct Child {
     pid: i32,
     program: i32,
     name: String,
+    python_arguments: Option<Vec<String>>,
 }
 
 impl Children {
@@ -91,6 +101,7 @@ impl Children {
             pid: proc.inner_id(thread)?,
             program: program_of(&file("limits")?)?,
             name: file("comm")?.trim_end().to_owned(),
+            python_arguments: python_arguments(&file("cmdline")?),
         };
         let event = EpollEvent::new(EpollFlags::EPOLLIN, thread.0 as u64);
         self.exits.add(&child.pidfd, event).ok()?;
@@ -101,10 +112,14 @@ impl Children {
     /// Handles one of [`KILL_CALLS`], or the first call of a process.
     pub fn observe(&mut self, proc: &Proc, sender: Thread, call: &Syscall) {
         let target = match call.number {
-            number if !KILL_CALLS.contains(&number) => {
+            number if !is_kill_call(number) => {
                 return self.register(proc, sender).unwrap_or(());
             }
             libc::SYS_pidfd_send_signal => ANY_PROCESS,
+            libc::SYS_tkill => match self.process_of(proc, call.args[0] as i32) {
+                Some(pid) => pid,
+                None => return,
+            },
             _ => (call.args[0] as i32).max(ANY_PROCESS),
         };
         if proc.leader(sender).and_then(|leader| proc.inner_id(leader)) != Some(target) {
@@ -112,7 +127,16 @@ impl Children {
         }
     }
 
-    /// Forgets the children that have exited, and reports those that crashed.
+    /// The watched process that has a thread with this ID. Both IDs are those inside the host.
+    fn process_of(&self, proc: &Proc, id: i32) -> Option<i32> {
+        let owner = self.living.iter().find(|(process, _)| {
+            let mut threads = proc.threads(**process).into_iter();
+            threads.any(|thread| proc.inner_id(thread) == Some(id))
+        });
+        owner.map(|(_, child)| child.pid)
+    }
+
+    /// Forgets the children that have exited, and reports those that ended abnormally.
     pub fn collect_exits(&mut self, proc: &Proc) {
         let mut events = [EpollEvent::empty(); 64];
         let count = self
@@ -128,28 +152,34 @@ impl Children {
                 pid,
                 program,
                 name,
+                python_arguments,
             }) = self.living.remove(&thread)
             else {
                 continue;
             };
-            let (signal, at) = (
-                libc::WTERMSIG(wait_status(proc, thread, &pidfd).unwrap_or(0)),
-                monotonic(),
-            );
+            let status = wait_status(proc, thread, &pidfd).unwrap_or(0);
+            let (signal, at) = (libc::WTERMSIG(status), monotonic());
             let sent_at = self
                 .signalled
                 .remove(&pid)
                 .max(self.signalled.get(&ANY_PROCESS).copied());
+            let end = if libc::WIFEXITED(status) {
+                let has_failed = libc::WEXITSTATUS(status) == PYTHON_FAILURE_CODE;
+                python_arguments
+                    .and_then(|arguments| has_failed.then_some(ChildEnd::PythonFailure(arguments)))
+            } else {
+                let is_own = sent_at.is_none_or(|sent_at| at > sent_at + HANDLER_TIME);
+                (is_own && CRASH_SIGNALS.contains(&signal)).then_some(ChildEnd::Signal(signal))
+            };
             if pid != program
-                && CRASH_SIGNALS.contains(&signal)
-                && sent_at.is_none_or(|sent_at| at > sent_at + HANDLER_TIME)
+                && let Some(end) = end
             {
                 // If the channel is full, the owner has enough crashes to report.
                 let _ = self.reports.send(
                     &ChildCrash {
                         program,
                         name,
-                        signal,
+                        end,
                         at,
                     },
                     &[],

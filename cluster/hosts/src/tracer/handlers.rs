@@ -13,7 +13,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::stat::stat;
 
 use super::arch::ABI;
-use super::children::{BIRTH_CALLS, Children, KILL_CALLS};
+use super::children::{BIRTH_CALLS, Children, is_kill_call};
 use super::coverage::Gap;
 use super::procfs::{Proc, program_name};
 use super::ptrace::{Stop, Thread, next_stop};
@@ -229,9 +229,19 @@ impl Tracer {
         match call.number {
             number
                 if BIRTH_CALLS.contains(&number)
-                    || KILL_CALLS.contains(&number)
+                    || is_kill_call(number)
                     || number == libc::SYS_sched_getaffinity =>
             {
+                // The loader has mapped the C library by now.
+                if number == libc::SYS_set_tid_address
+                    && self.config.flushes_lines
+                    && let Ok(process) = self.proc.directory(thread)
+                {
+                    paxosctl_sim::stdio::buffer_by_line(
+                        process,
+                        nix::unistd::Pid::from_raw(thread.0),
+                    );
+                }
                 self.children
                     .iter_mut()
                     .for_each(|children| children.observe(&self.proc, thread, &call));

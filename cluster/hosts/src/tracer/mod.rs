@@ -1,7 +1,7 @@
 //! System-call interception for a host: its own wall clock, and `sync` and `syncfs`, which Linux does not pass on to FUSE.
 //!
 //! The tracer is a process beside the host. A [`seccomp`] filter notifies it of these calls, and [`handlers`] answers them.
-//! It also observes the crashes of [`children`].
+//! It also observes the crashes of [`children`], and makes the [`stdout`](paxosctl_sim::stdio) of new programs flush each line.
 //!
 //! # Clocks
 //!
@@ -45,7 +45,7 @@ pub use coverage::ClockCoverage;
 use handlers::Tracer;
 use procfs::Proc;
 use ptrace::Thread;
-pub(super) use seccomp::{fake_success, hide_terminal};
+pub(super) use seccomp::fake_success;
 use time_page::TimePage;
 use vdso::VdsoPatch;
 
@@ -126,6 +126,7 @@ struct TracerConfig {
     is_killable: bool,
     /// The host's directory, if it is on our FUSE disk.
     disk: Option<OsString>,
+    flushes_lines: bool,
 }
 
 /// Creates the host's and the tracer's ends for a new host. Call it in the host's IPC namespace.
@@ -223,12 +224,17 @@ impl TracerHandle {
     /// Installs the seccomp filter for this process and its descendants, which needs `no_new_privs`. `disk` is the
     /// host's directory, if it is on our FUSE disk. The crashes of children are sent to `crashes`. If the machine does
     /// not allow the filter, the kernel handles all calls as usual, and `crashes` is closed.
-    pub fn install(&mut self, disk: Option<OsString>, crashes: Option<OwnedFd>) {
+    pub fn install(
+        &mut self,
+        disk: Option<OsString>,
+        crashes: Option<OwnedFd>,
+        flushes_lines: bool,
+    ) {
         let may_trace = self.channel.receive::<bool>();
         if may_trace.is_ok_and(|answer| !answer.message) && matches!(self.page, Some(Ok(_))) {
             self.page = Some(Err(SetupFailure::new(SetupStep::Trace, "", Errno::EPERM)));
         }
-        if let Err(failure) = self.try_install(disk, crashes)
+        if let Err(failure) = self.try_install(disk, crashes, flushes_lines)
             && self.page.is_some()
         {
             self.page = Some(Err(failure));
@@ -239,11 +245,17 @@ impl TracerHandle {
         &self,
         disk: Option<OsString>,
         crashes: Option<OwnedFd>,
+        flushes_lines: bool,
     ) -> Result<(), SetupFailure> {
         let has_clock = matches!(self.page, Some(Ok(_)));
-        let installed = seccomp::install(has_clock, disk.is_some(), crashes.is_some());
+        let installed =
+            seccomp::install(has_clock, disk.is_some(), crashes.is_some(), flushes_lines);
         let (listener, is_killable) = installed.map_err(clock_failure("trace system calls"))?;
-        let config = TracerConfig { is_killable, disk };
+        let config = TracerConfig {
+            is_killable,
+            disk,
+            flushes_lines,
+        };
         let files = [&listener].into_iter().chain(&crashes).map(AsFd::as_fd);
         let sent = self.channel.send(&config, &Vec::from_iter(files));
         sent.map_err(|error| SetupFailure::io(SetupStep::Clock, "talk", &error))

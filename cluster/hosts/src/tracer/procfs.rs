@@ -42,6 +42,11 @@ impl Proc {
         Ok(bytes)
     }
 
+    pub fn directory(&self, thread: Thread) -> nix::Result<OwnedFd> {
+        let flags = OFlag::O_PATH | OFlag::O_CLOEXEC;
+        openat(&self.0, thread.0.to_string().as_str(), flags, Mode::empty())
+    }
+
     pub fn text(&self, path: &str) -> nix::Result<String> {
         Ok(String::from_utf8_lossy(&self.bytes(path)?).into_owned())
     }

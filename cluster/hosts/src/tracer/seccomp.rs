@@ -95,7 +95,12 @@ const ARGS_OFFSET: u32 = 16;
 ///
 /// # Errors
 /// The machine does not allow it, or another listener is already installed.
-pub fn install(clock: bool, syncs: bool, children: bool) -> nix::Result<(OwnedFd, bool)> {
+pub fn install(
+    clock: bool,
+    syncs: bool,
+    children: bool,
+    flushes_lines: bool,
+) -> nix::Result<(OwnedFd, bool)> {
     let mut reported = if clock { clock_syscalls() } else { Vec::new() };
     if syncs {
         reported.extend([libc::SYS_sync, libc::SYS_syncfs].map(|call| (call, Vec::new())));
@@ -103,13 +108,16 @@ pub fn install(clock: bool, syncs: bool, children: bool) -> nix::Result<(OwnedFd
     if clock || syncs {
         reported.extend(signal_syscalls());
     }
-    if children {
+    if children || flushes_lines {
         reported.extend(BIRTH_CALLS.map(|call| (call, Vec::new())));
+    }
+    if children {
         reported.push((
             libc::SYS_sched_getaffinity,
             vec![one_of(1, [GO_CPU_SET_BYTES])],
         ));
-        reported.extend(KILL_CALLS.map(|call| (call, vec![one_of(1, CRASH_SIGNALS)])));
+        reported
+            .extend(KILL_CALLS.map(|(call, signal)| (call, vec![one_of(signal, CRASH_SIGNALS)])));
     }
     let mut filter = filter(reported, NOTIFY);
     let mut listen = |flags| {
@@ -132,24 +140,6 @@ pub fn fake_success(calls: &[i64]) -> nix::Result<()> {
     // Otherwise the kernel would slow the program down with speculative execution mitigations.
     let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
     install_with(flags, &mut filter(calls, ret(libc::SECCOMP_RET_ERRNO))).map(drop)
-}
-
-/// Makes `isatty` false for stdout and stderr, in this thread and its descendants. Needs no tracer.
-///
-/// # Errors
-/// The machine does not allow it.
-pub fn hide_terminal() -> nix::Result<()> {
-    let requests = [libc::TCGETS, libc::TCGETS2].map(|request| request as libc::c_int);
-    let calls = vec![(
-        libc::SYS_ioctl,
-        vec![one_of(0, [1, 2]), one_of(1, requests)],
-    )];
-    let verdict = ret(libc::SECCOMP_RET_ERRNO | libc::ENOTTY as u32);
-    install_with(
-        libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW,
-        &mut filter(calls, verdict),
-    )
-    .map(drop)
 }
 
 fn install_with(flags: c_ulong, filter: &mut [sock_filter]) -> nix::Result<libc::c_long> {

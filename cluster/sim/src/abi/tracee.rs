@@ -342,6 +342,13 @@ impl Tid {
         fields.skip(first - 3).map(str::to_owned).collect()
     }
 
+    /// Makes the C library of the thread's process flush each line, if the harness has asked for that.
+    pub fn buffer_by_line(self) {
+        if let Ok(process) = std::fs::File::open(format!("/proc/{}", self.0)) {
+            crate::stdio::buffer_by_line(process, nix::unistd::Pid::from_raw(self.0));
+        }
+    }
+
     /// The text of a file in the thread's `/proc` directory; empty if the thread is gone.
     pub fn proc_file(self, name: &str) -> String {
         let bytes = std::fs::read(format!("/proc/{0}/task/{0}/{name}", self.0)).unwrap_or_default();

@@ -170,6 +170,8 @@ impl Machine {
         }
         if !self.processes[id].is_harness {
             self.instrument(id, was_harness)?;
+            // musl is in the executable, or is its interpreter.
+            pid.buffer_by_line();
         }
         let random = self.processes[id].start.value(libc::AT_RANDOM);
         Ok(pid.write_all(random, &self.random_bytes(id, 16))?)

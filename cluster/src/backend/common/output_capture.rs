@@ -17,7 +17,7 @@ use memchr::memmem;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::pipe2;
-use paxosctl_engine::crash_report::{is_goroutine_heading, tail};
+use paxosctl_engine::crash_report::{is_in_long_report, tail};
 
 use super::output_timestamps::TimestampIndex;
 use crate::clock::monotonic;
@@ -279,9 +279,8 @@ pub fn last_lines(log: &Path, count: usize) -> Vec<String> {
 
 /// Like [`last_lines`], without the bytes before `offset`.
 pub fn last_lines_from(log: &Path, offset: u64, count: usize) -> Vec<String> {
-    // Go prints the stack of every goroutine.
     let mut all = process::lines_from(log, offset, 64 << 10);
-    if all.iter().any(|line| is_goroutine_heading(line)) {
+    if is_in_long_report(&all) {
         all = process::lines_from(log, offset, 16 << 20);
     }
     let lines = tail(&all, count).into_iter();

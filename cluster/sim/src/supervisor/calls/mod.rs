@@ -468,7 +468,11 @@ impl Machine {
 
             wait4 | waitid => self.wait_for_child(call),
             exit => self.exit(call),
-            exit_group | execve | execveat => Ok(Outcome::Native),
+            exit_group => {
+                self.note_exit_code(call.process, call.tid, call.args[0] as i32);
+                Ok(Outcome::Native)
+            }
+            execve | execveat => Ok(Outcome::Native),
             unshare => self.unshare(call),
             sethostname => self.sethostname(call),
             semop | semtimedop | msgsnd | msgrcv => self.system_v(call),

@@ -21,8 +21,6 @@ use crate::supervisor::project::inode_of;
 const PROC_BLOCK: libc::blksize_t = 1024;
 /// The block size by which the harness's files of assertions turn off the buffering of C streams.
 const UNBUFFERED_BLOCK: libc::blksize_t = 1;
-/// The device number of the first pseudo-terminal.
-const TERMINAL_DEVICE: libc::dev_t = libc::makedev(136, 0);
 const PROC_LINKS: libc::nlink_t = 100;
 /// Above the numbers of ordinary files, but within the `int` that `netstat` reads.
 const FIRST_TRANSIENT_INODE: u64 = 1 << 30;
@@ -277,9 +275,9 @@ impl Machine {
         ([stat.st_dev, stat.st_ino], [stat.st_uid, stat.st_gid]) = (file.identity, file.owner);
         (stat.st_mode, stat.st_nlink, stat.st_size) = (file.mode, file.links, file.size);
         (stat.st_blksize, stat.st_blocks) = (file.block, file.sectors);
-        // The harness marks a pipe with the sticky bit to have C libraries flush each line.
-        if file.mode & (libc::S_IFMT | libc::S_ISVTX) == libc::S_IFIFO | libc::S_ISVTX {
-            (stat.st_mode, stat.st_rdev) = (libc::S_IFCHR | 0o600, TERMINAL_DEVICE);
+        // glibc examines a stream's file before its first write.
+        if !call.is_harness && crate::stdio::is_marked_pipe(file.mode) {
+            call.tid.buffer_by_line();
         }
         [
             [stat.st_atime, stat.st_atime_nsec],

@@ -55,7 +55,7 @@ impl Lifecycle {
             }
             let host = &mut nodes.server_mut(index).sandbox.host;
             journal.circumstances_mut().has_unobserved_children |= !host.observes_children();
-            for crash in host.take_child_crashes() {
+            for crash in nodes.server_mut(index).take_child_crashes() {
                 if journal.circumstances().child_crashes.len() < MAX_CHILD_CRASHES
                     && let Some(exit) = nodes.server(index).child_exit(&crash)
                 {

@@ -164,9 +164,13 @@ impl EventCounter {
                     startup_bytes,
                 );
                 self.count_lines(&server.name, &output, ready_us);
-                circumstances
-                    .panics
-                    .extend(survived_panics(server, &log, &output, ready_us));
+                circumstances.panics.extend(survived_panics(
+                    server,
+                    &process.name,
+                    &log,
+                    &output,
+                    ready_us,
+                ));
                 if output.is_truncated() {
                     circumstances.truncated_logs.push(server.name.clone());
                 }
@@ -201,6 +205,7 @@ fn occurrence(event: &str, server: &str, at_us: u64, text: &str) -> Occurrence {
 /// that dies then is missing for the whole run.
 fn survived_panics(
     server: &Server,
+    process: &str,
     log: &Path,
     output: &SavedOutput,
     ready_us: u64,
@@ -209,7 +214,7 @@ fn survived_panics(
     let fatal_us =
         Vec::from_iter(exits.map(|(_, period)| micros(*period.start())..=micros(*period.end())));
     let mut groups: Vec<(String, Occurrence)> = Vec::new();
-    for offset in output.panics() {
+    for offset in output.panics(server.child_evidence(process)) {
         let printed_us = output.time_us(offset);
         if fatal_us.iter().any(|period| period.contains(&printed_us)) {
             continue;

@@ -1,14 +1,15 @@
 //! Searches the saved log of a process, and dates the lines that it finds.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use memchr::{memchr, memmem, memrchr};
 use paxosctl_engine::crash_report::{describe_panic, find_panics};
 use paxosctl_engine::saved::history::output_index::read_index;
 
 use crate::backend::common::output_capture::{ELISION_MARK, EscapeFilter, without_escapes};
+use crate::backend::external::server::ChildEvidence;
 
 /// The text of a log, without escape sequences.
 #[derive(Debug)]
@@ -62,8 +63,12 @@ impl SavedOutput {
     }
 
     /// The offsets of the lines that report a panic.
-    pub fn panics(&self) -> BTreeSet<usize> {
-        find_panics(&self.text)
+    pub fn panics(&self, children: &ChildEvidence) -> Vec<usize> {
+        let reports = find_panics(&self.text).into_iter();
+        let panics = reports.filter(|(offset, kind)| {
+            children.confirms(kind, Duration::from_micros(self.time_us(*offset)))
+        });
+        panics.map(|(offset, _)| offset).collect()
     }
 
     /// The line at an offset, followed by the message of its panic if that is in a later line.

@@ -5,23 +5,17 @@
 //! are found in a process's data segments without symbols.
 
 use std::fs::{self, File};
-use std::os::unix::fs::FileExt;
 
 use paxosctl_hosts::Pid;
+use paxosctl_sim::stdio::{StaticData, is_glibc_stdout};
 
 use crate::backend::common::output_capture::without_escapes;
 use crate::backend::external::journal::Journal;
 use crate::backend::external::nodes::Nodes;
 
-/// Bytes that are read of a data segment, or of a stream's buffer.
-const MAX_BYTES: u64 = 4 << 20;
-/// The upper half of `_flags`, the first field of glibc's `FILE`.
-const FILE_MAGIC: u32 = 0xFBAD;
 /// The descriptors of `tail` that are searched for a file.
 const MAX_TAILED: u8 = 16;
 // Positions of fields, in 64-bit words.
-/// `_fileno` in a `FILE`.
-const DESCRIPTOR: usize = 14;
 /// The start of the pending bytes, followed by their end, in both a `FILE` and a `filebuf`.
 const PUT_AREA: usize = 4;
 /// The `FILE` of a `filebuf`, which follows a mutex.
@@ -87,7 +81,7 @@ fn reaches_log(mut process: Pid, processes: &[Pid]) -> bool {
             *other != process && (reads(*other, 0) || follows())
         };
         match processes.iter().copied().find(is_reader) {
-            None => return !output.is_absolute() || output.starts_with("/dev/pts"),
+            None => return !output.is_absolute(),
             Some(reader) if program(reader).contains("grep") => return false,
             Some(reader) => process = reader,
         }
@@ -97,45 +91,16 @@ fn reaches_log(mut process: Pid, processes: &[Pid]) -> bool {
 
 /// The non-empty buffers of a process's `stdout` and `cout`. `None` if its memory cannot be read.
 fn pending_stdout(process: Pid) -> Option<Vec<Vec<u8>>> {
-    let memory = File::open(format!("/proc/{process}/mem")).ok()?;
-    let read = |from: u64, to: u64| {
-        let mut bytes = vec![0; to.checked_sub(from)?.min(MAX_BYTES) as usize];
-        memory.read_exact_at(&mut bytes, from).ok()?;
-        Some(bytes)
-    };
-    let maps = fs::read_to_string(format!("/proc/{process}/maps")).ok()?;
-    let segments = data_segments(&maps).filter_map(|(from, to)| {
-        let bytes = read(from, to)?;
-        let words = bytes.as_chunks().0.iter().copied().map(u64::from_ne_bytes);
-        Some((from, Vec::from_iter(words)))
-    });
-    let segments = Vec::from_iter(segments);
-    let objects = || {
-        let segments = segments.iter();
-        segments.flat_map(|(from, words)| (*from..).step_by(8).zip(words.windows(DESCRIPTOR + 1)))
-    };
-    let (stdout, _) = objects()
-        .find(|(_, words)| words[0] as u32 >> 16 == FILE_MAGIC && words[DESCRIPTOR] as u32 == 1)?;
+    let data = StaticData::read(File::open(format!("/proc/{process}")).ok()?)?;
+    let (stdout, _) = data.objects().find(|(_, words)| is_glibc_stdout(words))?;
     // Other objects point to `stdout` too, but not after a buffer of this size.
     let is_cout = |words: &[u64]| {
         let capacity = words[PUT_AREA + 2].wrapping_sub(words[PUT_AREA]);
         words[FILEBUF_FILE] == stdout && capacity == u64::from(nix::libc::BUFSIZ) - 1
     };
-    let streams = objects().filter(|(address, words)| *address == stdout || is_cout(words));
-    let buffers = streams.filter_map(|(_, words)| read(words[PUT_AREA], words[PUT_AREA + 1]));
+    let streams = data
+        .objects()
+        .filter(|(address, words)| *address == stdout || is_cout(words));
+    let buffers = streams.filter_map(|(_, words)| data.bytes(words[PUT_AREA], words[PUT_AREA + 1]));
     Some(buffers.filter(|bytes| !bytes.is_empty()).collect())
-}
-
-/// The address ranges of the private, writable mappings of files, and of the anonymous mappings that continue them.
-fn data_segments(maps: &str) -> impl Iterator<Item = (u64, u64)> {
-    let mut data_end = 0;
-    maps.lines().filter_map(move |line| {
-        let (range, rest) = line.split_once(" rw-p ")?;
-        let (from, to) = range.split_once('-')?;
-        let [from, to] = [from, to].map(|address| u64::from_str_radix(address, 16).unwrap_or(0));
-        if rest.contains('/') {
-            data_end = to;
-        }
-        [from, to].contains(&data_end).then_some((from, to))
-    })
 }

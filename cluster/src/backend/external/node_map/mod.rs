@@ -375,6 +375,7 @@ impl NodeMap {
             .collect(),
             has_clock: self.clocks.is_some() && self.is_server(node),
             observes_children: self.is_server(node),
+            flushes_lines: self.flushes_lines && self.is_server(node),
             ..HostSpec::new(node, self.address(node)?, &self.data(node))
         })
     }

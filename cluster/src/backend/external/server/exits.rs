@@ -174,8 +174,8 @@ impl Server {
             .programs
             .iter()
             .position(|running| running.inner_pid == crash.program)?;
-        (self.ready_at? <= crash.at)
-            .then(|| self.exit_record(index, ExitStatus::Signal(crash.signal)))
+        let signal = crash.signal()?;
+        (self.ready_at? <= crash.at).then(|| self.exit_record(index, ExitStatus::Signal(signal)))
     }
 
     fn exit_record(&self, index: usize, status: ExitStatus) -> UnexpectedExit {

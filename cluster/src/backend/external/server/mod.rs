@@ -1,5 +1,6 @@
 //! One server of an external system: its host, its directory and its processes.
 
+mod children;
 mod clock;
 pub(super) mod container;
 pub(super) mod diagnose;
@@ -39,6 +40,7 @@ use super::simulation;
 use crate::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
 use crate::clock::monotonic;
 use crate::private_fs;
+pub use children::ChildEvidence;
 use clock::ServerClock;
 use disk_recovery::DiskRecovery;
 use hooks::Hooks;
@@ -75,6 +77,8 @@ pub struct Server {
     pub(super) unexpected_exits: Vec<(PathBuf, std::ops::RangeInclusive<Duration>)>,
     /// The monotonic time of the first fault since its start that may end it.
     pub(super) faulty_since: Option<Duration>,
+    /// By process name.
+    child_evidence: BTreeMap<String, ChildEvidence>,
     /// The fatal signal of an orphan, until it is recorded.
     orphan_crash: Option<i32>,
     /// Remarks on its startup that have not been reported yet.
@@ -177,6 +181,7 @@ impl Server {
             hooks: Hooks::default(),
             shutdown_crashes: Vec::new(),
             unexpected_exits: Vec::new(),
+            child_evidence: BTreeMap::new(),
             faulty_since: None,
             orphan_crash: None,
             notes: Vec::new(),
@@ -402,6 +407,8 @@ impl Server {
     }
 
     fn run(&mut self, process: Process, map: &NodeMap) -> Result<Pid, StartError> {
+        let evidence = self.child_evidence.entry(process.name.clone());
+        evidence.or_default().note_start();
         let path = self.output_log(&process.name, map);
         let wanted = self.spec.ready.iter().filter_map(|ready| match ready {
             ReadinessProbe::Prints(text) => Some(text.clone()),

@@ -15,6 +15,8 @@ impl Server {
         for running in programs.filter(|running| running.matches(process)) {
             // Any orderly exit is accepted: etcd dies from the signal, others exit with a code.
             running.ending = ExpectedExit::Asked;
+            let evidence = self.child_evidence.entry(running.name.clone());
+            evidence.or_default().note_stop();
             if process.is_some() && running.ended.is_none() {
                 self.sandbox.host.signal(running.pid, signal);
             }
