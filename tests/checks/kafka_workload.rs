@@ -52,6 +52,11 @@ impl Broker {
         json!({"records": records, "next": next, "end": log.len()})
     }
 
+    /// Whether the flaws that stop all deliveries for a while are active.
+    fn is_in_outage(&self) -> bool {
+        (30..90).contains(&self.logs.values().map(Vec::len).sum::<usize>())
+    }
+
     /// Members of the group share one position, so for them every poll is a rebalance.
     fn poll(&mut self, binding: &Json, own: &mut Positions) -> Json {
         let in_group = binding.get("subscribe");
@@ -61,6 +66,7 @@ impl Broker {
         } else {
             own.clone()
         };
+        let is_idle = self.is_in_outage();
         let mut records = serde_json::Map::new();
         for key in keys.as_array().expect("keys").iter().map(text) {
             let position = positions.entry(key.to_owned()).or_default();
@@ -68,6 +74,7 @@ impl Broker {
             match self.flaw.as_str() {
                 "stalls" if key == "k1" && length >= 20 => continue,
                 "pauses" if key == "k1" && (20..70).contains(&length) => continue,
+                "idles" if is_idle => continue,
                 _ => {}
             }
             let page = self.fetch(key, *position);
@@ -107,6 +114,9 @@ impl Broker {
         let value = match text(&request["f"]) {
             "send" if self.flaw == "bare-offset" => Some(self.append(key, value).into()),
             "send" => Some(json!([self.append(key, value), value])),
+            "poll" if self.flaw == "refuses" && self.is_in_outage() => {
+                return json!({"id": id, "type": "fail", "error": "no coordinator"});
+            }
             "poll" => Some(self.poll(value, own)),
             "txn" => self.transaction(value.as_array().expect("steps"), own),
             _ => Some(self.fetch(text(key), value.as_u64().expect("an offset") as usize)),
@@ -237,6 +247,27 @@ fn a_partition_must_deliver_again() {
         let output = workdir(flaw, &traffic).simulate("--seed=1 plan.yaml");
         let checks = output.expect_code(code).json()["checks"].to_string();
         let text = "the partition k1 accepted records, but no consumer got one";
+        assert_eq!(checks.contains(text), code == 1, "{checks}");
+    }
+}
+
+/// The flaws stop all deliveries for about 2 s, while sends go on.
+#[apply(slow!)]
+fn a_limit_on_outages_covers_the_consumers() {
+    require(&[Need::Hosts]);
+    for (flaw, consumers, code) in [
+        ("refuses", "assign", 1),
+        ("idles", "assign", 1),
+        ("idles", "subscribe", 1),
+        ("none", "assign", 0),
+    ] {
+        let traffic = format!(
+            "- {{at: 0s, for: 4s, load: {{clients: 2, rate: 40/s, keys: 2, consumers: {consumers}}}}}\n\
+             expect: {{unavailable: {{max: 1s}}}}"
+        );
+        let output = workdir(flaw, &traffic).simulate("--seed=1 plan.yaml");
+        let checks = output.expect_code(code).json()["checks"].to_string();
+        let text = "no waiting record was delivered";
         assert_eq!(checks.contains(text), code == 1, "{checks}");
     }
 }

@@ -1,44 +1,73 @@
-//! Finds the requests that got nothing although they provably could have: for a free lock, or from a queue in which an element waited.
+//! Finds the requests that got nothing although they provably could have: for a free lock, or from a queue or log in which an element waited.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use paxosctl_judge::workloads::{OpKind, Operation};
+use paxosctl_judge::workloads::{OpKind, Operation, kafka};
 
 use super::context::Context;
 use super::error_rate::is_error;
 use crate::workload::interner::ValueId;
 use crate::workload::{ModelExt, Outcome, Readback, SessionState};
 
-/// One lock or queue. Only the requests after its first success count.
+/// One lock, one queue, or all partitions of a log. Only the requests after its first success count.
 pub(super) struct IdleKey<'a> {
     pub key: ValueId,
     pub served: Vec<&'a Operation>,
     pub unserved: Vec<&'a Operation>,
+    /// The served requests that may have been held, each with the time from which its result waited.
+    pub held: Vec<(&'a Operation, u64)>,
+}
+
+impl<'a> IdleKey<'a> {
+    fn new(
+        context: &Context,
+        key: ValueId,
+        (mut served, mut unserved): Requests<'a>,
+        mut held: Vec<(&'a Operation, u64)>,
+    ) -> Option<IdleKey<'a>> {
+        served.retain(|operation| !context.workload.is_final(operation));
+        let first_us = served.first()?.returned_us;
+        let counts = |request: &Operation| {
+            request.called_us >= first_us && !context.workload.is_final(request)
+        };
+        unserved.retain(|request| counts(request));
+        held.retain(|(request, _)| counts(request));
+        (!unserved.is_empty() || !held.is_empty()).then_some(IdleKey {
+            key,
+            served,
+            unserved,
+            held,
+        })
+    }
 }
 
 pub(super) fn find<'a>(context: &Context<'a>) -> Vec<IdleKey<'a>> {
     let mut by_key: BTreeMap<ValueId, Vec<&Operation>> = BTreeMap::new();
     let spec = context.plan.workload.spec();
+    if spec.session == SessionState::Consumer {
+        let polls = kafka::deliveries(&context.workload);
+        let served = polls.served.iter().map(|(poll, _)| *poll).collect();
+        let requests = (served, polls.unserved);
+        return Vec::from_iter(IdleKey::new(
+            context,
+            ValueId::NOTHING,
+            requests,
+            polls.served,
+        ));
+    }
     if spec.session == SessionState::Lock || spec.readback == Readback::Drain {
         for operation in &context.history.asked.operations {
             by_key.entry(operation.key).or_default().push(operation);
         }
     }
-    let keys = by_key.into_iter().map(|(key, operations)| {
-        let (mut served, mut unserved) = match spec.session {
+    let keys = by_key.into_iter().filter_map(|(key, operations)| {
+        let requests = match spec.session {
             SessionState::Lock => of_lock(&operations),
             _ => of_queue(&operations),
         };
-        served.retain(|operation| !context.workload.is_final(operation));
-        let first_us = served.first().map_or(u64::MAX, |first| first.returned_us);
-        unserved.retain(|it| it.called_us >= first_us && !context.workload.is_final(it));
-        IdleKey {
-            key,
-            served,
-            unserved,
-        }
+        IdleKey::new(context, key, requests, Vec::new())
     });
-    keys.filter(|idle| !idle.unserved.is_empty()).collect()
+    keys.collect()
 }
 
 type Requests<'a> = (Vec<&'a Operation>, Vec<&'a Operation>);
@@ -92,7 +121,10 @@ fn of_queue<'a>(operations: &[&'a Operation]) -> Requests<'a> {
     let mut added_us = Vec::from_iter(added.map(|enqueue| enqueue.returned_us));
     added_us.sort_unstable();
     let until = |times_us: &[u64], at_us| times_us.partition_point(|it| *it <= at_us);
-    let empty = of(OpKind::Dequeue).filter(|it| it.is_ok() && it.value.is_null());
+    let empty = of(OpKind::Dequeue).filter(|dequeue| match dequeue.outcome {
+        Outcome::Ok => dequeue.value.is_null(),
+        outcome => outcome == Outcome::Fail,
+    });
     let unserved =
         empty.filter(|it| until(&added_us, it.called_us) > until(&taken_us, it.returned_us));
     (served, unserved.collect())

@@ -383,22 +383,31 @@ impl Collector<'_> {
         scopes.collect()
     }
 
-    /// Each lock that was refused while it was free, and each queue that delivered nothing while an element waited.
+    /// Each lock that was refused while it was free, and each queue or log that delivered nothing while an element waited.
     fn idle_keys(&self) -> Vec<Scope> {
         let (context, values) = (self.context, &self.context.history.asked.values);
         let scopes = idle_keys::find(context).into_iter().map(|idle| {
             let key = sanitize(&values.display_plain(idle.key, MAX_CHARS));
             let subject = match context.plan.workload.spec().session {
                 SessionState::Lock => format!("the free lock {key} was not granted"),
+                SessionState::Consumer => "no waiting record was delivered".to_owned(),
                 _ if idle.key.is_null() => "no waiting element was delivered".to_owned(),
                 _ => format!("no waiting element of {key} was delivered"),
             };
             let waits = idle.unserved.iter().filter_map(|it| self.instant(it));
+            let held = idle.held.iter().filter_map(|&(request, called_us)| {
+                let rest = Operation {
+                    called_us,
+                    ..*request
+                };
+                let is_slow = request.returned_us > called_us + self.limit.resolution_us;
+                is_slow.then(|| self.wait(&rest, true))
+            });
             self.scope(
                 subject,
                 Sampling::Partial,
-                idle.served.into_iter(),
-                waits.collect(),
+                idle.served.iter().copied(),
+                waits.chain(held).collect(),
             )
         });
         scopes.collect()

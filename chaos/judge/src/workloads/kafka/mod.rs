@@ -12,6 +12,7 @@
 
 mod consumers;
 mod coverage;
+mod deliveries;
 mod durability;
 mod index;
 mod offsets;
@@ -26,6 +27,7 @@ use super::workload::OpKind;
 use index::Index;
 pub(super) use protocol::contradicts;
 
+pub use deliveries::{Deliveries, deliveries};
 pub use protocol::{
     FUNCTIONS, is_binding, is_transaction, next_offset, record, request, sent_keys,
 };
