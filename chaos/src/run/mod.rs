@@ -438,6 +438,7 @@ impl Run<'_> {
         self.observe(until.min(now + tick), batch);
         self.advance_jobs();
         self.advance_actions();
+        self.track_restores();
         let (sent, acked, open) = self.tracker.counts();
         let at = self.backend.now();
         self.polled_at = at;

@@ -54,6 +54,9 @@ pub trait ClientBackend {
         None
     }
 
+    /// Says whether an operator action is restoring a backup. The loads then read each register before they write it again.
+    fn set_restoring(&mut self, _is_restoring: bool) {}
+
     /// Whether the run must go on to see a server stay up after its exits by design. The system had until `deadline` to settle.
     fn watches_exits(&self, settle: Duration, deadline: Duration) -> bool;
 }

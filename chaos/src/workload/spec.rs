@@ -123,7 +123,7 @@ pub struct CheckProfile {
     /// Whether the checks allow stale reads even under `claims: linearizable`.
     pub(crate) allows_stale_reads: bool,
     /// Whether later operations replace or consume data. A loss then shows only if some data spans the fault unchanged.
-    pub(crate) replaces_data: bool,
+    pub replaces_data: bool,
     /// Whether the judge's `agreement` check can compare the servers' final reads.
     pub(crate) compares_final_reads: bool,
     /// Whether a run measures the time until an element appears in every read.

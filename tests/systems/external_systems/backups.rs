@@ -66,3 +66,33 @@ faults:
         workdir.run(&["check", &out]).expect_code(code);
     }
 }
+
+/// The load only writes, so every register would be overwritten before the final reads.
+#[apply(slow!)]
+fn a_backup_that_lacks_one_register_is_noticed() {
+    require(&[Need::Hosts, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    for (omitted, code) in [("nothing", 0), ("k1", 1)] {
+        let plan = r#"version: 1
+system:
+  servers:
+    start: "redis-server --bind {ip} --protected-mode no"
+    ready: {tcp: 6379}
+  clients: {speaks: redis}
+  workloads: [register]
+  claims: linearizable
+  do:
+    backup: "sh -c 'redis-cli -h {ip} --scan | grep -v OMITTED | xargs -I% redis-cli -h {ip} copy % % db 1'"
+    restore: "redis-cli -h {ip} swapdb 0 1"
+cluster: {servers: 1}
+traffic: [{at: 0s, for: 3s, load: {clients: 1, rate: 100/s, keys: 3, mix: {write: 1}}}]
+faults:
+  - {at: 1s, do: {backup: s1}, name: b}
+  - {at: 1500ms, do: {restore: s1}, restores: b}
+"#;
+        workdir.write_file("plan.yaml", &plan.replace("OMITTED", omitted));
+        workdir
+            .run(&["run", "plan.yaml", "--seed=1"])
+            .expect_code(code);
+    }
+}

@@ -25,6 +25,8 @@ pub(in crate::run) struct OperatorState {
     /// The injections that are finished as soon as their jobs, commands and membership changes are.
     pub finishing: BTreeSet<InjectionId>,
     pub removals: Vec<Removal>,
+    /// The restores of a backup that are in progress.
+    restores: Vec<InjectionId>,
 }
 
 /// One action for one node, over all its attempts.
@@ -87,6 +89,10 @@ impl<'a> Run<'a> {
         nodes: Vec<String>,
         step: String,
     ) {
+        if self.plan.faults[injection.fault].restores.is_some() {
+            self.operations.restores.push(injection);
+            self.announce_restores();
+        }
         let action = self.operator().and_then(|it| it.actions.get(&step));
         let Some(action) = action.filter(|_| !nodes.is_empty()) else {
             return self.act(cause, Action::Step { nodes, step });
@@ -101,6 +107,23 @@ impl<'a> Run<'a> {
                 Some(Membership::Promote) => self.promote_server(injection, cause, node, &step),
             }
         }
+    }
+
+    fn announce_restores(&mut self) {
+        if let Some(clients) = self.backend.clients() {
+            clients.set_restoring(!self.operations.restores.is_empty());
+        }
+    }
+
+    /// Tells the clients once no restore is in progress any more.
+    pub(in crate::run) fn track_restores(&mut self) {
+        if self.operations.restores.is_empty() {
+            return;
+        }
+        let mut restores = std::mem::take(&mut self.operations.restores);
+        restores.retain(|&restore| self.has_job(restore) || self.operations.has_job(restore));
+        self.operations.restores = restores;
+        self.announce_restores();
     }
 
     pub(super) fn start_job(

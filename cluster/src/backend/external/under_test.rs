@@ -262,6 +262,10 @@ impl ClientBackend for ExternalBackend {
         self.clients.longest_startup()
     }
 
+    fn set_restoring(&mut self, is_restoring: bool) {
+        self.clients.set_restoring(is_restoring);
+    }
+
     fn poll_closing(&mut self, stage: ClosingStage, is_late: bool) -> StageStatus {
         self.ending.advance(
             stage,

@@ -3,6 +3,7 @@
 pub(crate) mod malformed_log;
 mod node;
 mod refusals;
+mod restored_keys;
 mod spread;
 mod worker;
 
@@ -22,6 +23,7 @@ use crate::backend::common::load::{self, OpSource, RunningLoad};
 use crate::clock::monotonic;
 use crate::process::wait::not_started;
 use refusals::RefusalWatch;
+use restored_keys::RestoredKeys;
 
 pub use node::{Client, ClientKind};
 pub use paxosctl_engine::run::closing::CLIENT_TIMEOUT;
@@ -39,6 +41,7 @@ pub struct ClientPool {
     /// The time of submission of each operation whose client was still starting, by its id.
     early_ops: BTreeMap<u64, Duration>,
     refusals: RefusalWatch,
+    restored_keys: RestoredKeys,
 }
 
 impl ClientPool {
@@ -50,6 +53,7 @@ impl ClientPool {
             longest_startup: Duration::ZERO,
             early_ops: BTreeMap::new(),
             refusals: RefusalWatch::new(description),
+            restored_keys: RestoredKeys::new(plan),
         }
     }
 
@@ -90,6 +94,10 @@ impl ClientPool {
 
     pub fn note_fault(&mut self) {
         self.refusals.note_fault();
+    }
+
+    pub fn set_restoring(&mut self, is_restoring: bool) {
+        self.restored_keys.set_restoring(is_restoring);
     }
 
     /// The reason that the clients cannot test the system, which ends the run.
@@ -188,7 +196,14 @@ impl ClientPool {
         let origin = journal.origin();
         for worker in &mut self.workers {
             let mut observed = Vec::new();
-            worker.pump(origin, nodes.map(), journal.ids(), &mut observed);
+            worker.pump(
+                origin,
+                nodes.map(),
+                |operation| self.restored_keys.admit(operation),
+                journal.ids(),
+                &mut observed,
+            );
+            self.restored_keys.observe(&observed);
             worker.track_outage(origin, &mut journal.circumstances_mut().client_outages);
             if worker.is_recorded {
                 self.refusals.inspect(&worker.client.name, &observed);

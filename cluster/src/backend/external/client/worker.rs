@@ -91,13 +91,14 @@ impl Worker {
     }
 
     /// Collects responses and invokes the operations that are due. `since` is the time of [`monotonic`] at which the
-    /// run began.
+    /// run began, and `admit` may replace an operation of a load.
     ///
     /// [`monotonic`]: crate::clock::monotonic
     pub fn pump(
         &mut self,
         since: Duration,
         map: &NodeMap,
+        admit: impl Fn(Operation) -> Operation,
         ids: &mut IdCounters,
         inbox: &mut Vec<Observation>,
     ) {
@@ -111,7 +112,11 @@ impl Worker {
                 .source
                 .next(now, |session| self.client.accepts(session))
         {
-            let id = id.unwrap_or_else(|| ids.next_id());
+            // Only a load's operations have no id yet.
+            let (id, operation) = match id {
+                Some(id) => (id, operation),
+                None => (ids.next_id(), admit(operation)),
+            };
             inbox.push(self.call((id, session), &operation, now.saturating_sub(since), ids));
             self.client.submit(id, session, operation);
             begun = true;

@@ -1,5 +1,7 @@
 //! Executes the requests of the state machine, and owns the probe's client.
 
+use std::convert::identity;
+
 use nix::sys::signal::Signal;
 use paxosctl_engine::run::closing::{ProbeKind, READER, Recipient, Request};
 use paxosctl_engine::under_test::Observation;
@@ -46,7 +48,13 @@ impl Executor {
     pub fn pump(&mut self, nodes: &Nodes, journal: &mut Journal) {
         if let Some(probe) = &mut self.probe {
             let mut observed = Vec::new();
-            probe.pump(journal.origin(), nodes.map(), journal.ids(), &mut observed);
+            probe.pump(
+                journal.origin(),
+                nodes.map(),
+                identity,
+                journal.ids(),
+                &mut observed,
+            );
             let is_recorded = probe.is_recorded;
             self.record(observed, is_recorded, journal);
         }
