@@ -138,6 +138,39 @@ fn rust_panics_are_recognized() {
     );
 }
 
+/// Only the script's text tells an exception's message from later output, and a dead main thread from a logged traceback.
+#[apply(simulated!)]
+fn the_top_level_of_a_python_script_shows_whether_it_caught_an_exception() {
+    require(&[Need::Python]);
+    let run_script = |first: &str, caught: &str, last: &str| {
+        let workdir = Workdir::new();
+        let script = format!(
+            "import os, threading, time, traceback\n{first}\nprint('standing by', flush=True)\n\
+             while not os.path.exists('go'):\n    time.sleep(0.02)\n\
+             try:\n    raise ValueError('first line' + '\\nmore' * 6)\n\
+             except {caught}:\n    traceback.print_exc()\n{last}\n"
+        );
+        workdir.write_file("server.py", &script);
+        run(&workdir, "exec python3 -S {here}/server.py", "touch go", "")
+    };
+    let thread = "threading.Thread(target=time.sleep, args=[600]).start()";
+    let found = panics(&run_script(thread, "KeyboardInterrupt", ""));
+    assert_eq!(found, [r#""ValueError: first line" x1"#]);
+    let twin = run_script(thread, "ValueError", "");
+    assert_eq!(twin["verdict"], "pass", "{}", twin["reasons"]);
+
+    // A crash is judged at a stop too, where an orderly failure is not.
+    let at_stop = "import signal; signal.signal(signal.SIGTERM, lambda *_: open('stop', 'w'))\n\
+                   print('standing by', flush=True)\nwhile not os.path.exists('stop'): time.sleep(0.02)";
+    let crash = run_script(at_stop, "KeyboardInterrupt", "")["checks"].to_string();
+    assert!(
+        crash.contains(r"shut down: exit 1\n  ValueError: first line"),
+        "{crash}"
+    );
+    let twin = run_script(at_stop, "ValueError", "raise SystemExit(1)");
+    assert_eq!(twin["verdict"], "pass", "{}", twin["reasons"]);
+}
+
 #[apply(simulated!)]
 fn a_child_may_die_of_its_server_s_stop() {
     require(&[Need::Python]);

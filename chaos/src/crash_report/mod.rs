@@ -39,5 +39,5 @@ pub use line::{is_indented, is_trace_heading, starts_stack_trace};
 pub use name::constant_words;
 pub(crate) use name::{cause, fatal_message, panic_cause};
 pub use panics::{PanicKind, describe_panic, find_panics, raised_error};
-pub use python_panics::runs_script;
+pub use python_panics::{Frame, indent_uncaught_message};
 pub use tail::{is_in_long_report, tail};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use memchr::{memmem, memrchr};
 
-use super::python_panics::{self, Chain};
+use super::python_panics::{self, Chain, Frame};
 use super::{go, jvm, node, other_runtimes, python, rust};
 
 /// The lines that are searched for the start of a report of Node.js.
@@ -17,8 +17,8 @@ pub enum PanicKind {
     Survivable,
     /// The process has ended.
     Fatal,
-    /// A traceback from the top level of this Python file. It is an uncaught exception only if the process has failed.
-    TopLevel(String),
+    /// A Python traceback that begins at the top level of a script, which may have caught the exception.
+    TopLevel(Frame),
 }
 
 /// The lines that begin the report of a panic or an uncaught exception, by their offsets.

@@ -46,6 +46,8 @@ pub(super) struct Chain {
     pub tracebacks: usize,
     /// The first frame of the exception that was raised last.
     catching_frame: String,
+    /// The line below that frame, which quotes its source.
+    catching_source: String,
     /// That exception, or the last member of its group.
     pub exception: String,
 }
@@ -55,6 +57,7 @@ pub(super) struct Chain {
 enum Expected {
     Heading,
     Frame,
+    Source,
     Exception,
     /// The sentence that links two tracebacks, within this many lines.
     Link(usize),
@@ -79,9 +82,13 @@ impl Chain {
             expected = match expected {
                 Expected::Frame if is_frame(text) => {
                     text.clone_into(&mut chain.catching_frame);
+                    Expected::Source
+                }
+                Expected::Source if !is_exception(text) => {
+                    text.trim().clone_into(&mut chain.catching_source);
                     Expected::Exception
                 }
-                Expected::Exception if is_exception(text) => {
+                Expected::Source | Expected::Exception if is_exception(text) => {
                     text.clone_into(&mut chain.exception);
                     Expected::Link(MAX_MESSAGE_LINES)
                 }
@@ -128,7 +135,13 @@ impl Chain {
         } else if file.ends_with(PROCESS_DISPATCHER) || frame.ends_with(IN_MAIN_MODULE) {
             PanicKind::Fatal
         } else if frame.ends_with(IN_MODULE) {
-            PanicKind::TopLevel(file.to_owned())
+            PanicKind::TopLevel(Frame {
+                file: file.to_owned(),
+                line: frame
+                    .rsplit([' ', ','])
+                    .find_map(|word| word.parse().ok())?,
+                source: self.catching_source.clone(),
+            })
         } else {
             return None;
         };
@@ -165,13 +178,59 @@ fn asyncio_message(earlier: impl Iterator<Item = (usize, String)>) -> Option<(us
     None
 }
 
-/// Whether an interpreter with these arguments runs the file that a frame names.
-pub fn runs_script(arguments: &[String], file: &str) -> bool {
-    let has = |word: &str| arguments.iter().any(|argument| argument == word);
-    let name = |path: &str| path.rsplit('/').next().map(str::to_owned);
-    match file {
-        "<string>" => has("-c"),
-        "<stdin>" => has("-") || arguments.iter().all(|argument| argument.starts_with('-')),
-        _ => (arguments.iter()).any(|argument| name(argument) == name(file)),
+/// A statement at the top level of a script.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Frame {
+    pub file: String,
+    line: usize,
+    source: String,
+}
+
+impl Frame {
+    /// Whether an interpreter with these arguments, given without their directories, runs the script.
+    pub fn is_run_by(&self, arguments: &[String]) -> bool {
+        let name = self.file.rsplit('/').next().unwrap_or_default();
+        let name = if name == "<string>" { "-c" } else { name };
+        arguments.iter().any(|argument| argument == name)
+    }
+
+    /// Whether the script's text proves that nothing catches the statement's exceptions. A `with` that encloses the statement
+    /// would precede it, an `except` would follow it, and both would be indented less.
+    pub fn is_unguarded(&self, script: &str) -> bool {
+        let lines = Vec::from_iter(script.lines());
+        let Some((before, [statement, after @ ..])) =
+            lines.split_at_checked(self.line.wrapping_sub(1))
+        else {
+            return false;
+        };
+        let indentation = |line: &str| line.len() - line.trim_start().len();
+        let has_outer = |lines: &[&str], keyword: &str| {
+            let outer = lines
+                .iter()
+                .filter(|line| indentation(line) < indentation(statement));
+            (outer.map(|line| line.trim_start())).any(|line| {
+                line.starts_with(keyword) && !line.starts_with("except KeyboardInterrupt")
+            })
+        };
+        statement.trim() == self.source
+            && !["try:", "with "]
+                .iter()
+                .any(|keyword| self.source.starts_with(keyword))
+            && !has_outer(before, "with ")
+            && !has_outer(after, "except")
+    }
+}
+
+/// Indents the lines after the last exception in a process's output, if it is known to be uncaught. They are the rest of its
+/// message, and at the margin they would look as if the process had gone on.
+pub fn indent_uncaught_message(output: &mut [String], is_uncaught: impl Fn(&PanicKind) -> bool) {
+    if let Some(heading) = output.iter().rposition(|line| ends_with_heading(line))
+        && let Some(chain) = Chain::read(output[heading..].iter().cloned())
+        && let Some((_, kind)) = chain.panic(heading, std::iter::empty())
+        && is_uncaught(&kind)
+    {
+        let report = output[heading..].iter_mut();
+        let later = report.skip_while(|line| **line != chain.exception).skip(1);
+        later.for_each(|line| line.insert_str(0, "    "));
     }
 }

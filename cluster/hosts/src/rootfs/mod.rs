@@ -220,7 +220,7 @@ impl RootFs {
     }
 
     /// The text of a file of the image or of a mount, if it is small and valid UTF-8.
-    fn read_script(&self, path: &Path) -> Option<String> {
+    pub fn read_script(&self, path: &Path) -> Option<String> {
         let file = self.locate(path)?;
         let metadata = fs::metadata(&file).ok()?;
         let is_small = metadata.is_file() && metadata.len() <= MAX_SCRIPT_BYTES;

@@ -214,7 +214,7 @@ fn survived_panics(
     let fatal_us =
         Vec::from_iter(exits.map(|(_, period)| micros(*period.start())..=micros(*period.end())));
     let mut groups: Vec<(String, Occurrence)> = Vec::new();
-    for offset in output.panics(server.child_evidence(process)) {
+    for offset in output.panics(server, process) {
         let printed_us = output.time_us(offset);
         if fatal_us.iter().any(|period| period.contains(&printed_us)) {
             continue;

@@ -9,7 +9,7 @@ use paxosctl_engine::crash_report::{describe_panic, find_panics};
 use paxosctl_engine::saved::history::output_index::read_index;
 
 use crate::backend::common::output_capture::{ELISION_MARK, EscapeFilter, without_escapes};
-use crate::backend::external::server::ChildEvidence;
+use crate::backend::external::server::Server;
 
 /// The text of a log, without escape sequences.
 #[derive(Debug)]
@@ -63,10 +63,10 @@ impl SavedOutput {
     }
 
     /// The offsets of the lines that report a panic.
-    pub fn panics(&self, children: &ChildEvidence) -> Vec<usize> {
+    pub fn panics(&self, server: &Server, process: &str) -> Vec<usize> {
         let reports = find_panics(&self.text).into_iter();
         let panics = reports.filter(|(offset, kind)| {
-            children.confirms(kind, Duration::from_micros(self.time_us(*offset)))
+            server.is_panic(process, kind, Duration::from_micros(self.time_us(*offset)))
         });
         panics.map(|(offset, _)| offset).collect()
     }

@@ -97,7 +97,7 @@ fn printed(
                     .iter()
                     .find_map(|text| output.find_in_run(text).next()),
                 None => output
-                    .panics(server.child_evidence(&process.name))
+                    .panics(server, &process.name)
                     .last()
                     .copied()
                     .filter(|offset| output.is_in_run(*offset)),

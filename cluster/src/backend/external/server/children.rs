@@ -1,9 +1,11 @@
-//! Collects the evidence that tells whether an exception in a server's log has ended one of its child processes.
+//! Collects the evidence that tells whether an exception in a server's log was caught, or has ended one of its child processes.
 
+use std::fs;
 use std::ops::{Range, RangeInclusive};
+use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_engine::crash_report::{PanicKind, runs_script};
+use paxosctl_engine::crash_report::{Frame, PanicKind};
 use paxosctl_hosts::{ChildCrash, ChildEnd};
 
 use super::{FATAL_PANIC_DELAY, Server};
@@ -14,7 +16,7 @@ const MAX_OUTPUT_LAG: Duration = Duration::from_secs(1);
 
 /// What is known about the descendants of one of a server's processes, over all its starts. Times are monotonic.
 #[derive(Debug, Default)]
-pub struct ChildEvidence {
+pub(super) struct ChildEvidence {
     /// From each request to stop until the next start.
     stops: Vec<Range<Duration>>,
     /// The arguments of each Python interpreter that failed, with the times at which it may have printed the reason.
@@ -37,30 +39,53 @@ impl ChildEvidence {
             stop.end = stop.end.min(monotonic());
         }
     }
-
-    /// Whether a report that was printed at this time is a panic. A child may die of its server's stop, as of a broken pipe.
-    pub fn confirms(&self, kind: &PanicKind, printed_at: Duration) -> bool {
-        let is_running = || !self.stops.iter().any(|stop| stop.contains(&printed_at));
-        match kind {
-            PanicKind::Survivable => true,
-            PanicKind::Fatal => is_running(),
-            PanicKind::TopLevel(file) => {
-                is_running()
-                    && self.python_failures.iter().any(|(period, arguments)| {
-                        period.contains(&printed_at) && runs_script(arguments, file)
-                    })
-            }
-        }
-    }
 }
 
 impl Server {
-    pub fn child_evidence(&self, process: &str) -> &ChildEvidence {
-        static NONE: ChildEvidence = ChildEvidence {
-            stops: Vec::new(),
-            python_failures: Vec::new(),
+    /// Whether a report in a process's log is a panic. A child may die of its server's stop, as of a broken pipe.
+    pub fn is_panic(&self, process: &str, kind: &PanicKind, printed_at: Duration) -> bool {
+        let evidence = self.child_evidence.get(process);
+        let mut stops = evidence.iter().flat_map(|evidence| &evidence.stops);
+        let mut failures = evidence
+            .iter()
+            .flat_map(|evidence| &evidence.python_failures);
+        match kind {
+            PanicKind::Survivable => true,
+            _ if stops.any(|stop| stop.contains(&printed_at)) => false,
+            PanicKind::Fatal => true,
+            PanicKind::TopLevel(frame) => {
+                failures.any(|(period, arguments)| {
+                    period.contains(&printed_at) && frame.is_run_by(arguments)
+                }) || self.is_unguarded(frame)
+            }
+        }
+    }
+
+    /// Whether the last report of a process that has just exited is known to be its own uncaught exception.
+    pub(super) fn is_cause_of_exit(&self, process: &str, kind: &PanicKind) -> bool {
+        let evidence = self.child_evidence.get(process);
+        let mut failures = evidence
+            .iter()
+            .flat_map(|evidence| &evidence.python_failures);
+        let outlived = self.started_at..monotonic().saturating_sub(MAX_OUTPUT_LAG);
+        match kind {
+            PanicKind::Survivable => false,
+            _ if failures.any(|(period, _)| outlived.contains(period.end())) => false,
+            PanicKind::Fatal => true,
+            PanicKind::TopLevel(frame) => self.is_unguarded(frame),
+        }
+    }
+
+    fn is_unguarded(&self, frame: &Frame) -> bool {
+        let path = Path::new(&frame.file);
+        let script = match &self.rootfs {
+            Some(rootfs) => rootfs.read_script(path),
+            None => path
+                .is_file()
+                .then(|| fs::read_to_string(path).ok())
+                .flatten(),
         };
-        self.child_evidence.get(process).unwrap_or(&NONE)
+        script.is_some_and(|script| frame.is_unguarded(&script))
     }
 
     /// Notes the failures of child processes since the last call, and returns their crashes.

@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use paxosctl_engine::crash_report::crash_markers;
+use paxosctl_engine::crash_report::{crash_markers, indent_uncaught_message};
 use paxosctl_engine::under_test::{ExitStatus, ExpectedExit};
 use paxosctl_hosts::ChildCrash;
+use paxosctl_sim::lineage::PYTHON_FAILURE_CODE;
 use serde::{Deserialize, Serialize};
 
 use super::{Server, ServerProcess};
@@ -182,7 +183,14 @@ impl Server {
         let running = &self.programs[index];
         running.output.drain();
         let log = running.log.clone();
-        let tail = |log: &PathBuf| last_lines_from(log, running.log_offset, LAST_LINES);
+        let tail = |log: &PathBuf| {
+            let mut lines = last_lines_from(log, running.log_offset, LAST_LINES);
+            indent_uncaught_message(&mut lines, |kind| {
+                status == ExitStatus::Code(PYTHON_FAILURE_CODE)
+                    && self.is_cause_of_exit(&running.name, kind)
+            });
+            lines
+        };
         let mut last_lines = tail(&log);
         let unmasked = self.unmasked_log(&running.name).as_ref().map(tail);
         let printed = unmasked.unwrap_or_else(|| last_lines.clone());

@@ -40,7 +40,7 @@ use super::simulation;
 use crate::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
 use crate::clock::monotonic;
 use crate::private_fs;
-pub use children::ChildEvidence;
+use children::ChildEvidence;
 use clock::ServerClock;
 use disk_recovery::DiskRecovery;
 use hooks::Hooks;
