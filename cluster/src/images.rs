@@ -9,6 +9,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use indicatif::{DecimalBytes, ProgressBar, ProgressStyle};
+pub(crate) use paxosctl_engine::fault::restart::without_digest;
 use paxosctl_hosts::image::{Cache, Image, ImageError, ImageErrorKind, Progress, Source};
 use paxosctl_text::sanitize;
 
@@ -35,11 +36,6 @@ pub fn get(name: &str, base_dir: &Path) -> Result<Image, Failure> {
 /// As for [`get`].
 pub fn pull(name: &str, base_dir: &Path) -> Result<Image, Failure> {
     with_progress(name, base_dir, Cache::pull)
-}
-
-/// An image reference without the digest that pins it.
-pub(crate) fn without_digest(name: &str) -> &str {
-    name.split_once("@sha256:").map_or(name, |(name, _)| name)
 }
 
 impl From<ImageError> for Failure {

@@ -100,6 +100,8 @@ pub const BUILT_IN: &[BuiltIn] = built_in![
     "postgres/no-lost-rows"
     "postgres/switchover"
     "postgres/restore"
+    "postgres/migration"
+    "postgres/migration-safe"
     "postgres/cancel"
     "postgres/cancel-safe"
     "postgres/replica-reads"

@@ -57,8 +57,9 @@ pub fn secret(reference: &str, description: &Description) -> Option<String> {
 
 /// Whether the servers of a plan get a secret or a Compose variable, and so must work outside the saved directory.
 pub fn needs_private_dir(plan: &Plan) -> bool {
-    plan.system.description().is_some_and(|description| {
-        register(description);
+    let configurations = plan.configurations();
+    configurations.iter().for_each(register);
+    configurations.iter().any(|description| {
         has_secrets() || json(description).contains(&format!("{{secret:{UNMASKED}"))
     })
 }
@@ -90,9 +91,10 @@ pub fn has_passwords() -> bool {
 }
 
 /// Warns once that the saved copies of a plan contain a password.
-pub fn warn_about_literals(description: &Description) {
+pub fn warn_about_literals(plan: &Plan) {
     static WARNING: Once = Once::new();
-    if !literal_passwords(description).is_empty() {
+    let mut configurations = plan.configurations().into_iter();
+    if configurations.any(|description| !literal_passwords(&description).is_empty()) {
         WARNING.call_once(|| {
             note(
                 "warning: the saved plans keep a literal password in clear text; before you share them, use \
@@ -165,9 +167,9 @@ pub fn mask_except(text: &str, markers: &[&str]) -> String {
 /// The text of a plan, for display. It contains no value of a reference.
 pub fn mask_plan(plan: &Plan) -> String {
     let mut literals = Passwords::new();
-    if let Some(description) = plan.system.description() {
-        warn_about_literals(description);
-        literals.add(description, &|_| None);
+    warn_about_literals(plan);
+    for description in plan.configurations() {
+        literals.add(&description, &|_| None);
     }
     literals.mask(&plan.source)
 }

@@ -32,7 +32,7 @@ fn fixture_with_script(script: &str) -> Fixture {
 }
 
 #[apply(slow!)]
-fn a_restart_policy_applies_only_during_startup() {
+fn a_restart_policy_applies_during_startup_and_undoes_no_fault() {
     let fixture = fixture_with_script(
         "echo >> /starts; [ $(wc -l < /starts) -ge 3 ] || exit 7; exec httpd -f -p 7000",
     );
@@ -55,7 +55,7 @@ fn a_restart_policy_applies_only_during_startup() {
             .filter(|row| row.trim_start().starts_with("s1"));
         rows.any(|row| row.contains("down")).then_some(())
     };
-    // Neither a crash nor an injected kill is undone: only our commands start the server again.
+    // Neither an exit before any fault nor an injected kill is undone: only our commands start the server again.
     fixture.exec_in("s1", "killall -9 httpd");
     wait_until("the crash shows", is_down);
     fixture.run_ok("restart s1");

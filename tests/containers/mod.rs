@@ -6,3 +6,4 @@ mod compose_runtime;
 mod image_cache;
 mod image_pull;
 mod images;
+mod upgrades;

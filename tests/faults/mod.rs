@@ -2,6 +2,7 @@
 
 mod addresses;
 pub mod clocks;
+mod deployment_settings;
 mod exceptions;
 mod fault_effects;
 mod growth;
@@ -14,3 +15,4 @@ mod processes;
 mod self_reports;
 mod storage_location;
 mod unchanged_servers;
+mod upgrades;

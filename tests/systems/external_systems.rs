@@ -127,7 +127,7 @@ fn built_in_systems_support_all_their_workloads() {
 
 /// Modules that the stores' scripts import and that come with their interpreter.
 const STANDARD_MODULES: &str =
-    "json sys os random socket base64 http threading concurrent urllib sqlite3 readline";
+    "json sys os random socket base64 http threading concurrent urllib sqlite3 readline subprocess";
 /// Modules that the package of another module installs.
 const DEPENDENCIES: [&str; 2] = ["BTrees", "transaction"];
 

@@ -5,6 +5,8 @@ pub use paxosctl_faults::host::{LogRegion, UnsyncedPolicy};
 use paxosctl_faults::link::LinkFault;
 use serde::{Deserialize, Serialize};
 
+use super::Upgrade;
+
 /// The effect of injecting a fault. Code that injects and heals faults matches on effects, never on fault kinds.
 #[derive(Debug, Clone, PartialEq)]
 pub enum FaultEffect {
@@ -14,8 +16,8 @@ pub enum FaultEffect {
     Stop,
     /// Stops and immediately starts a node, or starts a node that is down.
     Restart,
-    /// Restarts a node with another program.
-    Upgrade(String),
+    /// Restarts a node with another program, image or environment.
+    Upgrade(Upgrade),
     /// SIGSTOP.
     Pause,
     /// Disturbs the messages on the selected links.

@@ -53,6 +53,8 @@ impl ParamSpec {
             }
             ParamType::Messages => "accept",
             ParamType::Program => "./kv-new",
+            ParamType::Image => "kv:2",
+            ParamType::Variables => "{LOG: debug}",
             ParamType::Step => "promote",
             ParamType::Mode => "p:10",
         }

@@ -76,6 +76,7 @@ pub use group::{FaultGroup, SurvivesEntry};
 pub use help::manual_table;
 pub use params::{ParamSpec, ParamType, ParamValue, Params};
 pub use paxosctl_faults::host::FilePattern;
+pub use restart::Upgrade;
 pub use role_selector::{Pick, RoleSelector};
 pub use search::{EventWeights, ParameterDraw, SearchProfile};
 pub(crate) use selector::format_links;
@@ -469,7 +470,12 @@ impl fmt::Display for FaultSpec {
             (_, on) => write!(f, "{} {on}", self.kind.name)?,
         }
         for (key, value) in self.non_default_params() {
-            f.write_str(&(key.told)(&value.texts().join(", ")))?;
+            let texts = match value {
+                // A value may be a password.
+                ParamValue::Variables(env) => env.keys().cloned().collect(),
+                value => value.texts(),
+            };
+            f.write_str(&(key.told)(&texts.join(", ")))?;
         }
         Ok(())
     }

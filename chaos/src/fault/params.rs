@@ -86,6 +86,9 @@ pub enum ParamType {
     /// [`ParamSpec::is_port`].
     Messages,
     Program,
+    Image,
+    /// Environment variables: a map in a plan, and `NAME=VALUE` elsewhere.
+    Variables,
     /// A step of the system description.
     Step,
     /// A test mode of the original system.
@@ -110,6 +113,7 @@ pub enum ParamValue {
     Kinds(Vec<net_faults::MessageKind>),
     Types(Vec<String>),
     Text(String),
+    Variables(BTreeMap<String, String>),
 }
 
 impl ParamValue {
@@ -124,6 +128,9 @@ impl ParamValue {
                 return kind_names(kinds).into_iter().map(str::to_owned).collect();
             }
             ParamValue::Types(types) => return types.clone(),
+            ParamValue::Variables(env) => {
+                return Vec::from_iter(env.iter().map(|(name, text)| format!("{name}={text}")));
+            }
             ParamValue::Time(time) => units::format_duration(*time),
             ParamValue::Share(share) => units::format_share(*share),
             ParamValue::Bytes(bytes) => units::format_bytes(*bytes),
@@ -158,6 +165,8 @@ impl ParamSpec {
             | ParamType::Rate
             | ParamType::WordOrNothing { .. }
             | ParamType::Program
+            | ParamType::Image
+            | ParamType::Variables
             | ParamType::Step
             | ParamType::Mode => return None,
         })
@@ -222,7 +231,13 @@ impl ParamSpec {
             ParamType::Messages => {
                 units::kinds(text).map(|kinds| ParamValue::Kinds(kinds.to_vec()))
             }
-            ParamType::Program | ParamType::Step | ParamType::Mode => {
+            ParamType::Variables => {
+                let (name, value) = text.split_once('=').ok_or_else(|| {
+                    ParseError::whole(text, "the variable has no value", "write NAME=VALUE")
+                })?;
+                Ok(ParamValue::Variables([(name.into(), value.into())].into()))
+            }
+            ParamType::Program | ParamType::Image | ParamType::Step | ParamType::Mode => {
                 Ok(ParamValue::Text(text.to_owned()))
             }
         }

@@ -84,6 +84,9 @@ fn parse_current(json: Json) -> Option<FaultSpec> {
             (ParamValue::Types(all), ParamValue::Types(more)) => {
                 Some(ParamValue::Types([all, more].concat()))
             }
+            (ParamValue::Variables(all), ParamValue::Variables(more)) => {
+                Some(ParamValue::Variables(all.into_iter().chain(more).collect()))
+            }
             _ => None,
         })?;
         spec.params.set(key.name, value);
@@ -157,7 +160,9 @@ fn field(key: &ParamSpec, fields: &Json) -> Option<ParamValue> {
     Some(match key.takes {
         ParamType::Time | ParamType::SomeTime => ParamValue::Time(from_json(field(key.name)?)?),
         // The legacy format predates these types.
-        ParamType::ByteRate | ParamType::Files => return None,
+        ParamType::ByteRate | ParamType::Files | ParamType::Image | ParamType::Variables => {
+            return None;
+        }
         ParamType::Share => ParamValue::Share(field(key.name)?.as_f64()?),
         ParamType::Bytes => ParamValue::Bytes(field("after_bytes")?.as_u64()?),
         ParamType::Count { .. } => ParamValue::Count(from_json(field(key.name)?)?),

@@ -1,7 +1,5 @@
 //! The facilities that a plan requires of its servers: breakable disks, skewable clocks and output triggers.
 
-use std::collections::BTreeSet;
-
 use paxosctl_faults::host::HostFault;
 
 use super::{Activity, DiskKind, Plan};
@@ -94,24 +92,6 @@ impl Plan {
             self.prepare_for = self.prepared_actions();
         }
         self
-    }
-
-    /// The programs that servers run in place of their own, from the start or after a restart.
-    pub fn replacement_programs(&self) -> BTreeSet<String> {
-        let upgrades = self.effects().filter_map(|effect| match effect {
-            FaultEffect::Upgrade(program) => Some(program),
-            _ => None,
-        });
-        let servers = self.servers();
-        let resolve = |program: String| {
-            servers
-                .iter()
-                .find_map(|it| self.system.description()?.replacement(it, &program))
-        };
-        upgrades
-            .chain([self.release.placeholder().to_owned()])
-            .filter_map(resolve)
-            .collect()
     }
 
     /// The texts that faults wait for, each with the server or role that is to print it.

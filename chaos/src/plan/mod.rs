@@ -60,6 +60,7 @@ mod syntax_hints;
 mod time_scale;
 mod topology;
 mod trigger;
+mod upgrades;
 
 pub mod emit;
 mod yaml;
@@ -70,10 +71,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub use compose::{ComposeProject, Scaffold, dotenv_passwords, resolve_secret};
-pub use description::add_arguments;
 #[cfg(test)]
 pub(crate) use description::roles_tests;
 use description::standalone_description;
+pub use description::{absolute_image, add_arguments};
 use error::{Diagnostics, FileId};
 pub use error::{PlanError, PlanErrors, error_message};
 pub use events::{PlanEvents, Requirement};

@@ -149,11 +149,7 @@ pub fn command(plan: &Plan, seed: u64, mode: ExecutionMode) -> String {
 
 /// The `--image` options that pin a plan's images, each with a leading space.
 pub fn image_options(plan: &Plan) -> String {
-    let images = plan
-        .system
-        .description()
-        .into_iter()
-        .flat_map(|system| system.images());
+    let images = plan.images().into_iter();
     let pinned = images.filter(|image| image.contains("@sha256:"));
     pinned
         .map(|image| format!(" --image {}", shell_quote(&image)))

@@ -13,7 +13,7 @@ use crate::fault::{FaultEffect, FaultSpec, NodeSelector};
 use crate::name;
 use crate::plan::{Burst, Fault, Plan, TrafficAction, is_foreground_action};
 use crate::saved::history::FaultStep;
-use crate::under_test::{ACTION_TIMEOUT, STOP_TIMEOUT, ServerQuery};
+use crate::under_test::{ACTION_TIMEOUT, ServerQuery};
 
 /// A row with more than `MAX_LINKS` links shows only the first `SAMPLE_LINKS`: 50 servers have 2,450 links.
 const MAX_LINKS: usize = 100;
@@ -159,6 +159,7 @@ fn awaited_step(
     at: Duration,
     slow_steps: &[(Duration, &Fault, Vec<String>)],
 ) -> Option<String> {
+    let grace_period = plan.system.longest_grace_period();
     slow_steps
         .iter()
         .rev()
@@ -176,8 +177,8 @@ fn awaited_step(
                     return is_queued.then(|| format!("the membership change of {}", fault.id));
                 }
                 // The step waits for the restart, which waits for the shutdown.
-                _ if is_after_heal => (Stage::InProgress, "shutdown", STOP_TIMEOUT),
-                _ => (Stage::Shutdown, "shutdown", STOP_TIMEOUT),
+                _ if is_after_heal => (Stage::InProgress, "shutdown", grace_period),
+                _ => (Stage::Shutdown, "shutdown", grace_period),
             };
             let other = Step {
                 fault,

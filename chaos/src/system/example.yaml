@@ -47,7 +47,8 @@ servers:
   # health: {interval: 5s, timeout: 3s, start_period: 30s, start_interval: 1s, retries: 3}    # timing of that check
   # needs_operator: true                       # a fault may leave it out of service until an operator acts
   # may_exit: "lost its session"               # it exits by design after this message, and is then restarted
-  # restart_policy: on-failure                 # or always, on-failure:3; applies only while the cluster starts
+  # restart_policy: on-failure                 # or always, on-failure:3; restarts it at startup and after faults
+  # stop_grace_period: 30s                     # a graceful stop ends in a kill after this time; default 10s
   # post_start: ["kv warm-up", {run: "kv init", user: root}]    # run in the image after each start
   # extra_hosts: {seed: 172.20.0.11}           # added to /etc/hosts
   # domainname: example.test                   # a node also resolves as HOSTNAME.example.test
@@ -110,7 +111,7 @@ clients: {run: "./kv-client {server:7000} {servers:7000}"}
 # events: {restored: "installed a snapshot"}   # lines, file operations or assertions that reports count
 # require: [restored]                          # without these events, a run or a search is inconclusive
 # forbid: [panic]                              # named events, or panics and uncaught exceptions, that are violations
-# previous: {program: ./kv-old, downgrade: true}    # `explore` also upgrades from this release
+# previous: {program: ./kv-old, downgrade: true}    # or `image` and `env`; `explore` also upgrades from this release
 # survives: [process, network, power, clock]   # for `paxosctl explore`: the faults under which the claims hold
 # survives: {faults: [pause, network], spare: majority}    # … and only with one faulty server at a time
 

@@ -62,7 +62,7 @@ pub(crate) use parts::{EmbeddedPart, part_role};
 pub(crate) use placeholders::unescape_braces;
 pub use placeholders::{Host, Placeholders, SHARED_DIR, escape_braces};
 pub use protocols::{COMMON_OPTIONS, PROTOCOLS, ProtocolSpec};
-pub use releases::{Previous, Release};
+pub use releases::{Deployment, Previous, Release};
 pub(crate) use roles::ALL_SERVERS;
 pub use roles::{MAX_SERVERS, Role, SizeError};
 pub use secret_reference::{EMPTY, SecretReference, UNMASKED};

@@ -1,4 +1,4 @@
-//! Run-time settings of a node: restart policy, health check timing, hooks, extra names and published ports.
+//! Run-time settings of a node: restart policy, grace period, health check timing, hooks, extra names and published ports.
 
 use core::net::{IpAddr, Ipv4Addr};
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::Command;
+use super::{Command, System};
+
+/// As in Docker.
+const DEFAULT_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Run-time settings of a server or a sidecar.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,6 +20,8 @@ pub struct NodeOptions {
     /// The Compose service that the node runs.
     pub service: Option<String>,
     pub restart_policy: Option<RestartPolicy>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stop_grace_period: Option<Duration>,
     pub health: HealthTiming,
     /// Commands that run in the image after each start.
     pub post_start: Vec<Hook>,
@@ -41,6 +46,11 @@ pub struct NodeOptions {
 }
 
 impl NodeOptions {
+    /// The time from the signal of a graceful stop until the node is killed.
+    pub fn grace_period(&self) -> Duration {
+        self.stop_grace_period.unwrap_or(DEFAULT_GRACE_PERIOD)
+    }
+
     /// Merges `other` key by key: each option that it sets replaces the whole option here.
     pub(super) fn merge(&mut self, other: NodeOptions) {
         fn replace<T: Default + PartialEq>(own: &mut T, other: T) {
@@ -51,6 +61,7 @@ impl NodeOptions {
         let NodeOptions {
             service,
             restart_policy,
+            stop_grace_period,
             health,
             post_start,
             extra_hosts,
@@ -65,6 +76,7 @@ impl NodeOptions {
         } = other;
         replace(&mut self.service, service);
         replace(&mut self.restart_policy, restart_policy);
+        replace(&mut self.stop_grace_period, stop_grace_period);
         replace(&mut self.health, health);
         replace(&mut self.post_start, post_start);
         replace(&mut self.extra_hosts, extra_hosts);
@@ -76,6 +88,16 @@ impl NodeOptions {
         replace(&mut self.local_image, local_image);
         replace(&mut self.needs_operator, needs_operator);
         replace(&mut self.may_exit, may_exit);
+    }
+}
+
+impl System {
+    /// The longest time that a graceful stop of a node may take.
+    pub fn longest_grace_period(&self) -> Duration {
+        let specs = self.description().into_iter();
+        let specs = specs.flat_map(|description| description.server_specs());
+        let longest = specs.map(|spec| spec.options.grace_period()).max();
+        longest.unwrap_or(DEFAULT_GRACE_PERIOD)
     }
 }
 
@@ -91,8 +113,8 @@ pub struct LocalImage {
     pub pull: bool,
 }
 
-/// Whether a node that exits while the cluster is starting is started again. It never applies to a server once the
-/// cluster is ready.
+/// Whether a node that exits by itself is started again. Once the cluster is ready, it covers neither the crash of a server
+/// nor an exit before the first fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RestartPolicy {

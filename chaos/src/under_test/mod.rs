@@ -26,8 +26,7 @@ use paxosctl_node::ids::Slot;
 use serde::{Deserialize, Serialize};
 
 pub use crate::crash_report::ExitStatus;
-use crate::fault::DiskDamage;
-use crate::fault::FilePattern;
+use crate::fault::{DiskDamage, FilePattern, Upgrade};
 use crate::plan::Load;
 use crate::saved::record::{Circumstances, CpuWait};
 use crate::workload::Operation;
@@ -54,7 +53,7 @@ pub const DETECTION_LAG: Duration = Duration::from_secs(1);
 /// Time for which a trigger holds a file operation or a thread after its fault was due.
 pub const HOLD_LIMIT: Duration = Duration::from_secs(5);
 
-/// Time allowed for a graceful stop.
+/// Time allowed for a graceful stop of a node of the chat.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Time limit of one execution of an operator's command.
@@ -215,8 +214,12 @@ pub enum Action {
     },
     /// Records that a disk or clock fault crashed these servers, as planned. Nothing is executed.
     Fall { nodes: Vec<String> },
-    /// Starts these servers with another program. Those that still run are stopped gracefully first.
-    Upgrade { nodes: Vec<String>, program: String },
+    /// Starts these servers with other settings. Those that still run are stopped gracefully first.
+    Upgrade {
+        nodes: Vec<String>,
+        #[serde(flatten, serialize_with = "Upgrade::serialize_without_env")]
+        upgrade: Upgrade,
+    },
     // A backend may return from the next three before they complete: see `Observation::MembersChanged`.
     /// Starts a server that is not an initial member, and adds it to the cluster.
     Add { server: String },

@@ -53,7 +53,7 @@ pub struct FaultCommand {
     pub kind: &'static FaultKind,
     /// The selector: nodes, a link, or partition groups.
     pub selector: String,
-    /// The other parameters, by their plan keys.
+    /// The other parameters, by their plan keys. Each variable has an entry of its own.
     pub parameters: Vec<(&'static str, String)>,
     /// The plan key for the duration, and its value.
     pub duration: Option<(&'static str, String)>,
@@ -132,6 +132,11 @@ fn command(kind: &'static FaultKind) -> Command {
                 .long(key.name)
                 .value_name(if key.is_port() { "PORTS" } else { "KINDS" })
                 .value_delimiter(','),
+            ParamType::Variables => argument
+                .long(key.name)
+                .value_name(value_name(key.takes))
+                .value_parser(assignment)
+                .action(ArgAction::Append),
             param_type => {
                 let argument = argument.long(key.name).value_name(value_name(param_type));
                 argument.required(key.needed.is_some())
@@ -149,6 +154,11 @@ fn command(kind: &'static FaultKind) -> Command {
     let command = Command::new(command_name(kind)).args(arguments);
     // Set the description last, because the added arguments bring their own.
     FaultOptions::augment_args(command).about(kind.about)
+}
+
+fn assignment(text: &str) -> Result<String, &'static str> {
+    let assignment = text.contains('=').then(|| text.to_owned());
+    assignment.ok_or("write NAME=VALUE, or 'NAME={secret:NAME}' for a secret")
 }
 
 /// Advice for a link or partition that the shell may have split or redirected.
@@ -196,6 +206,8 @@ fn value_name(param_type: ParamType) -> &'static str {
         ParamType::Word { .. } | ParamType::WordOrNothing { .. } => "WORD",
         ParamType::Messages => "KINDS",
         ParamType::Program => "PROGRAM",
+        ParamType::Image => "IMAGE",
+        ParamType::Variables => "NAME=VALUE",
         ParamType::Step => "STEP",
         ParamType::Mode => "MODE",
     }
@@ -226,13 +238,19 @@ impl FromArgMatches for FaultCommand {
             let values = matches.get_many::<String>(key)?;
             Some(values.cloned().collect::<Vec<_>>().join(","))
         };
-        let keys = kind.keys.iter();
+        let mut parameters = Vec::new();
+        for key in kind.keys {
+            if matches!(key.takes, ParamType::Variables) {
+                let values = matches.get_many::<String>(key.name).into_iter().flatten();
+                parameters.extend(values.map(|value| (key.name, value.clone())));
+            } else {
+                parameters.extend(text(key.name).map(|value| (key.name, value)));
+            }
+        }
         Ok(FaultCommand {
             kind,
             selector: text("on").unwrap_or_default(),
-            parameters: keys
-                .filter_map(|key| Some((key.name, text(key.name)?)))
-                .collect(),
+            parameters,
             duration: duration_option(kind).and_then(|(key, _)| Some((key, text(key)?))),
             options: FaultOptions::from_arg_matches(matches)?,
         })

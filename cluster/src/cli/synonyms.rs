@@ -111,7 +111,7 @@ pub(super) const OPTIONS: &[(&str, &str, &str)] = &[
     ("ps down logs exec heal watch", "name project-name p", "`--cluster NAME` selects the cluster"),
     ("logs", "lines last since", "`--tail N` shows the last N lines of each log"),
     ("kill", "signal s 9", "`kill` sends SIGKILL; `stop` sends SIGTERM, and `pause` SIGSTOP"),
-    ("stop", "t time timeout", "the grace period is always 10 s; `--for 2s` keeps a node down before it restarts"),
+    ("stop", "t time timeout", "the description's `stop_grace_period` sets the grace period; `--for 2s` keeps a node down before it restarts"),
     ("restart", "for restart-after after", "`paxosctl stop NODE --for 2s` keeps a node down before it restarts"),
     ("delay slow-disk", "latency delay time ms", "`--by 100ms` sets the delay"),
     ("drop duplicate reorder", "percent rate loss toxicity", "`--probability 30%` sets the share of messages"),

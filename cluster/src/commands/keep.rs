@@ -63,10 +63,7 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         Failure::invalid_plan(errors)
     })?;
     plans::warn_about_checkout(&kept);
-    kept.system
-        .description()
-        .into_iter()
-        .for_each(redact::warn_about_literals);
+    redact::warn_about_literals(&kept);
 
     let explanation =
         explanation.filter(|it| it.plan_crc32c == crc32c::crc32c(shrunk.source.as_bytes()));

@@ -94,6 +94,12 @@ pub fn survived_kill(name: &str) -> NodeChange {
     NodeChange::noop(name, "it is still running after SIGKILL")
 }
 
+/// The exit status of a node that was killed because its graceful stop took too long.
+pub(crate) fn forced_stop_status(grace_period: Duration) -> String {
+    let period = paxosctl_text::time(grace_period.as_micros() as u64);
+    format!("killed after the grace period of {period}")
+}
+
 /// Reports a client process that could not be started as if it had died.
 pub fn not_started(node: &str, error: &dyn Display) -> Observation {
     Observation::Died {

@@ -191,7 +191,9 @@ impl RawFault {
         }
         let key = kind.map_or("node", FaultKind::target_key);
         let mut text = format!("{}: {{{key}: {}", self.verb, list(on));
-        for (key, value) in options {
+        let (variables, others): (Vec<_>, Vec<_>) =
+            options.iter().partition(|(key, _)| key == "env");
+        for (key, value) in others {
             let value = if key == "kinds" {
                 let kinds: Vec<String> = value.split(',').map(str::to_owned).collect();
                 list(&kinds)
@@ -199,6 +201,13 @@ impl RawFault {
                 quoted(value)
             };
             text += &format!(", {key}: {value}");
+        }
+        if !variables.is_empty() {
+            let pairs = variables
+                .iter()
+                .filter_map(|(_, text)| text.split_once('='));
+            let env = serde_json::to_string(&BTreeMap::from_iter(pairs));
+            text += &format!(", env: {}", env.expect("texts are JSON"));
         }
         text + "}"
     }

@@ -9,7 +9,7 @@ use super::kinds::is_claimed;
 use paxosctl_engine::fault::{NodeSelector, Pick};
 use paxosctl_engine::plan::emit::{self, quoted};
 use paxosctl_engine::plan::{DiskKind, Expect, Plan, RandomFaults, Requirement, TrafficAction};
-use paxosctl_engine::system::{CommandRole, Description, Release};
+use paxosctl_engine::system::{CommandRole, Description};
 use paxosctl_engine::workload::{Model, ModelExt};
 
 /// The system to explore, with its settings.
@@ -190,7 +190,7 @@ impl Subject {
             self.base
                 .system
                 .description()
-                .and_then(|known| known.replacement(it, Release::Previous.placeholder()))
+                .and_then(|known| known.previous_of(it))
                 .is_some()
         });
         names

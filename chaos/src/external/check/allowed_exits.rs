@@ -44,7 +44,12 @@ pub(super) fn check(context: &Context, healed_us: u64, findings: &mut TimedFindi
                     format!("{} after the last fault", time(exit.at_us - from_us))
                 });
                 let problem = format!(
-                    "{when}; `may_exit` allows that only within {} of a fault",
+                    "{when}; {} allows that only within {} of a fault",
+                    if exit.is_by_policy {
+                        "the restart policy"
+                    } else {
+                        "`may_exit`"
+                    },
                     time(limit_us)
                 );
                 (exit, from_us.unwrap_or(0), exit.at_us, problem)
@@ -99,14 +104,24 @@ fn doubt_loop(context: &Context, server: &str, exits_us: &[u64], findings: &mut 
 }
 
 pub(super) fn notes(context: &Context) -> Vec<String> {
-    let notes = by_server(context).into_iter().map(|(server, exits)| {
-        format!(
-            "{} was restarted after {} that `may_exit` describes, first at {} ({})",
-            sanitize(server),
-            count(exits.len() as u64, "exit"),
-            timestamp(exits[0].at_us),
-            sanitize(&exits[0].status)
-        )
-    });
-    notes.collect()
+    let mut notes = Vec::new();
+    for (server, exits) in by_server(context) {
+        let (by_policy, announced): (Vec<&AllowedExit>, _) =
+            exits.into_iter().partition(|exit| exit.is_by_policy);
+        for (exits, reason) in [
+            (announced, "`may_exit` describes"),
+            (by_policy, "its restart policy covers"),
+        ] {
+            notes.extend(exits.first().map(|first| {
+                format!(
+                    "{} was restarted after {} that {reason}, first at {} ({})",
+                    sanitize(server),
+                    count(exits.len() as u64, "exit"),
+                    timestamp(first.at_us),
+                    sanitize(&first.status)
+                )
+            }));
+        }
+    }
+    notes
 }

@@ -19,6 +19,7 @@ mod expected_read;
 mod fault_impact;
 mod fixed_addresses;
 mod forbidden_events;
+mod forced_stops;
 mod growth;
 mod idle_keys;
 mod ignored_keys;
@@ -168,6 +169,7 @@ fn notes(
     reports: &[CheckReport],
 ) -> Vec<String> {
     let mut notes = allowed_exits::notes(context);
+    notes.extend(forced_stops::notes(context));
     notes.extend(commands::notes(context));
     notes.extend(restores::notes(context));
     if context.circumstances.has_unobserved_children {

@@ -43,6 +43,7 @@ pub(super) fn compose_service<'a>(
         service: Some(service.name.to_owned()),
         local_image,
         restart_policy: service_restart(reader, config),
+        stop_grace_period: read_duration(reader, config, "stop_grace_period"),
         health: check.map_or(HealthTiming::default(), |check| check_timing(reader, check)),
         post_start: hooks
             .filter_map(|hook| service_hook(reader, hook, service, file))
@@ -122,17 +123,19 @@ fn health_check(reader: &mut Reader, check: &YamlNode) -> Option<Vec<ReadinessPr
 }
 
 /// Docker takes zero to mean the image's value or the default.
+fn read_duration(reader: &mut Reader, map: &YamlNode, key: &str) -> Option<Duration> {
+    let value = nested(map, &[key])?;
+    let parsed = value.text().and_then(scalars::duration);
+    if parsed.is_none() {
+        let message = format!("{} is not a duration", value.describe());
+        let help = "write a number with a unit, such as 10s or 1m30s";
+        reader.error(value.span, message, help);
+    }
+    parsed
+}
+
 fn check_timing(reader: &mut Reader, check: &YamlNode) -> HealthTiming {
-    let mut duration = |key| {
-        let value = nested(check, &[key])?;
-        let parsed = value.text().and_then(scalars::duration);
-        if parsed.is_none() {
-            let message = format!("{} is not a duration", value.describe());
-            let help = "write a number with a unit, such as 10s or 1m30s";
-            reader.error(value.span, message, help);
-        }
-        parsed.filter(|parsed| *parsed != Duration::ZERO)
-    };
+    let mut duration = |key| read_duration(reader, check, key).filter(|time| !time.is_zero());
     HealthTiming {
         interval: duration("interval"),
         timeout: duration("timeout"),

@@ -12,7 +12,7 @@ use crate::plan::yaml::{Content, YamlNode};
 
 const TRANSLATED_KEYS: &str = "image build pull_policy command entrypoint environment env_file depends_on links \
     healthcheck volumes volumes_from configs secrets tmpfs user working_dir hostname domainname container_name \
-    networks network_mode extra_hosts ports stop_signal deploy scale restart profiles post_start";
+    networks network_mode extra_hosts ports stop_signal stop_grace_period deploy scale restart profiles post_start";
 
 /// Keys that do not affect what the service does.
 const INERT_KEYS: &str =
@@ -22,7 +22,7 @@ const INERT_KEYS: &str =
 const UNAPPLIED_KEYS: &str = "privileged cap_add cap_drop security_opt ulimits sysctls shm_size mem_limit \
     mem_reservation mem_swappiness memswap_limit oom_kill_disable oom_score_adj pids_limit blkio_config cpus \
     cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpuset cgroup cgroup_parent \
-    init tty stdin_open read_only platform stop_grace_period pre_stop dns dns_opt dns_search external_links \
+    init tty stdin_open read_only platform pre_stop dns dns_opt dns_search external_links \
     mac_address group_add runtime isolation storage_opt userns_mode ipc uts";
 
 /// Keys that a service cannot run without, each with what it asks for.

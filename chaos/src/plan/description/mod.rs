@@ -66,10 +66,11 @@ pub(super) use claims::{read_claim, read_model, suggest_level};
 pub(super) use derived::is_merged_key;
 pub(super) use events::{file_activity, read_events};
 pub(super) use lookup::{CHAT, is_file, named_system};
+pub(super) use releases::{NO_IMAGE, read_variables};
 pub(super) use roles::server_number;
 pub(super) use scope::{Implied, Origin, UseScope};
-pub use shorthands::add_arguments;
-pub(super) use shorthands::{read_program, reject_unmarked};
+pub use shorthands::{absolute_image, add_arguments};
+pub(super) use shorthands::{read_program, reject_unmarked, resolve_image};
 pub(super) use test_commands::IN_IMAGES;
 
 /// Lowers a description file that no plan uses, so that it may name any server.
@@ -195,7 +196,7 @@ pub(super) fn read_description(
     events.required.extend(listed.required);
     events.forbidden.extend(listed.forbidden);
     if let Some(entry) = raw.previous {
-        description.previous = read_previous(reader, entry, &description);
+        description.previous = read_previous(reader, entry, &description, &known);
     }
     check_images(reader, &description, &raw);
     description.share_options();

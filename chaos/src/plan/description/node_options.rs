@@ -22,6 +22,7 @@ pub(super) fn node_options(
     NodeOptions {
         service: reader.text(raw.service).map(|name| name.trim().to_owned()),
         restart_policy: read_restart_policy(reader, raw.restart_policy),
+        stop_grace_period: reader.duration(raw.stop_grace_period),
         health: health_timing(reader, raw.health).unwrap_or_default(),
         post_start: raw
             .post_start

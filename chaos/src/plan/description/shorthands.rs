@@ -135,11 +135,12 @@ pub(super) fn apply_shorthands(
                 description.operator.digest = read_digest(reader, *entry, &texts, description)
             }
             "previous" => {
-                let previous = read_previous(reader, *entry, description);
-                description.previous = previous.map(|it| Previous {
-                    program: resolve_program(&it.program, dir),
-                    ..it
-                });
+                description.previous = read_previous(reader, *entry, description, &texts);
+                if let Some(Previous { upgrade, .. }) = &mut description.previous {
+                    upgrade.program =
+                        (upgrade.program.as_ref()).map(|name| resolve_program(name, dir));
+                    upgrade.image = (upgrade.image.as_ref()).map(|name| resolve_image(name, dir));
+                }
             }
             "sessions" => description.sessions = read_sessions(reader, *entry).unwrap_or_default(),
             "survives" => read_survives(reader, Some(*entry), description),
@@ -259,7 +260,7 @@ fn resolve_program(program: &str, dir: &Path) -> String {
 }
 
 /// Resolves an image path relative to `dir`.
-fn resolve_image(image: &str, dir: &Path) -> String {
+pub(in crate::plan) fn resolve_image(image: &str, dir: &Path) -> String {
     let image = image.trim();
     if !(image.starts_with('.') || image.contains(".tar") || image.ends_with(".tgz")) {
         return image.to_owned();
@@ -268,20 +269,17 @@ fn resolve_image(image: &str, dir: &Path) -> String {
     resolve_program(&format!("{prefix}{image}"), dir)
 }
 
+/// Resolves an image path relative to the working directory.
+pub fn absolute_image(image: &str) -> String {
+    resolve_image(image, Path::new("."))
+}
+
 /// Formats the overrides with absolute paths, for plans written to another directory: `{use: etcd, program:
 /// /home/ann/etcd}`.
 fn portable_use(pairs: &[(&str, RawEntry)], needs: &[RequiredProgram], dir: &Path) -> String {
     let pairs = pairs.iter().map(|(key, entry)| {
         let mut value = entry.value.json();
-        for program in leaves(&mut value)
-            .into_iter()
-            .filter(|it| ["program", "previous"].contains(key) && it.is_string())
-        {
-            *program = resolve_program(program.as_str().unwrap_or_default().trim(), dir).into();
-        }
-        if let ("image", Some(image)) = (*key, value.as_str()) {
-            value = resolve_image(image, dir).into();
-        }
+        resolve_release(key, &mut value, dir);
         if *key == "tls" {
             make_tls_portable(&mut value, dir);
         }
@@ -293,6 +291,26 @@ fn portable_use(pairs: &[(&str, RawEntry)], needs: &[RequiredProgram], dir: &Pat
         format!("{key}: {}", json::written(&value))
     });
     format!("{{{}}}", pairs.collect::<Vec<_>>().join(", "))
+}
+
+/// Resolves the paths of the programs and images in the value of this key.
+fn resolve_release(key: &str, value: &mut Json, dir: &Path) {
+    match (key, value) {
+        ("previous", Json::Object(map)) => {
+            for (key, value) in map {
+                resolve_release(key, value, dir);
+            }
+        }
+        ("program" | "previous", value) => {
+            for leaf in leaves(value) {
+                if let Json::String(program) = leaf {
+                    *program = resolve_program(program.trim(), dir);
+                }
+            }
+        }
+        ("image", Json::String(image)) => *image = resolve_image(image, dir),
+        _ => {}
+    }
 }
 
 /// The values of nested maps, such as programs by role and process.

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::system::put_map;
 use super::text::{YamlMap, list, one_or_list, quoted, scalar};
 use crate::fault::{
-    FaultEffect, FaultKind, FaultSpec, HealPolicy, NodeSelector, Partition, PartitionShape,
-    Selector, SelectorKind, SystemClass, format_links, ports,
+    FaultEffect, FaultKind, FaultSpec, HealPolicy, NodeSelector, ParamValue, Partition,
+    PartitionShape, Selector, SelectorKind, SystemClass, format_links, ports,
 };
 use crate::plan::{Activity, Arming, Fault, Match, Plan, RandomFaults, Trigger, TriggerEvent};
 use crate::units::{format_duration, format_duration_range, format_share};
@@ -139,7 +140,13 @@ fn emit_spec(spec: &FaultSpec) -> String {
     }
     map.put(spec.kind.target_key(), on);
     for (key, value) in spec.non_default_params() {
-        map.put(key.name, one_or_list(&value.texts()));
+        match value {
+            ParamValue::Variables(env) => {
+                let env = env.iter().map(|(name, text)| (name, quoted(text)));
+                put_map(&mut map, key.name, env);
+            }
+            value => map.put(key.name, one_or_list(&value.texts())),
+        }
     }
     map.flow()
 }

@@ -214,7 +214,11 @@ fn emit_description(description: &Description) -> String {
     super::events::entries(events).for_each(|(key, value)| map.put(key, value));
     if let Some(previous) = previous {
         let mut inner = YamlMap::default();
-        inner.put("program", quoted(&previous.program));
+        let upgrade = &previous.upgrade;
+        inner.put_some("program", upgrade.program.as_deref().map(quoted));
+        inner.put_some("image", upgrade.image.as_deref().map(quoted));
+        let env = upgrade.env.iter().map(|(name, text)| (name, quoted(text)));
+        put_map(&mut inner, "env", env);
         inner.put_some("role", previous.role.as_deref().map(quoted));
         inner.put_some("downgrade", previous.downgrade.then_some("true"));
         map.put("previous", inner.flow());
@@ -324,6 +328,7 @@ fn options_map(options: &NodeOptions) -> YamlMap {
     let NodeOptions {
         service,
         restart_policy,
+        stop_grace_period,
         health,
         post_start,
         extra_hosts,
@@ -340,6 +345,7 @@ fn options_map(options: &NodeOptions) -> YamlMap {
     map.put_some("service", service.as_deref().map(quoted));
     let policy = restart_policy.map(|policy| quoted(&policy.to_string()));
     map.put_some("restart_policy", policy);
+    map.put_some("stop_grace_period", stop_grace_period.map(format_duration));
     map.put_some("needs_operator", needs_operator.then(|| "true".to_owned()));
     map.put_some("may_exit", nonempty_list(may_exit));
     if *health != HealthTiming::default() {

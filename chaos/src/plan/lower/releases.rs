@@ -1,7 +1,6 @@
 //! Lowers a plan's `release`, and checks its upgrades against the description's `previous`.
 
 use super::faults::FaultScope;
-use crate::fault::FaultEffect;
 use crate::plan::Plan;
 use crate::plan::raw::RawEntry;
 use crate::plan::reader::Reader;
@@ -47,10 +46,7 @@ pub(super) fn check_release_target(
         if process
             .zip(first)
             .is_some_and(|(process, first)| process != first.name)
-            || (is_named
-                && description
-                    .replacement(server, Release::Previous.placeholder())
-                    .is_none())
+            || (is_named && description.previous_of(server).is_none())
         {
             let message = format!("{target} has no previous release");
             let help = "`previous` applies to the first process of each server of its role";
@@ -61,11 +57,12 @@ pub(super) fn check_release_target(
 
 /// Rejects an upgrade to the release that all servers run anyway.
 pub(super) fn check_upgrades(reader: &mut Reader, plan: &Plan, faults: Option<RawEntry>) {
-    let upgrade = FaultEffect::Upgrade(Release::Current.placeholder().to_owned());
     if let Some(faults) = faults
         && plan.release.is_current()
-        && plan.faults.iter().any(|it| it.spec.effect() == upgrade)
-        && plan.replacement_programs().is_empty()
+        && plan
+            .restart_upgrades()
+            .any(|upgrade| upgrade.release() == Some(Release::Current))
+        && plan.upgrades().is_empty()
     {
         let message = "the servers already run the current release";
         let help = "start them from the previous one: release: previous";

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::{PLANS, Project, dir_of, find_root, repository, resolved, work_dir};
-use crate::fault::FaultEffect;
+use crate::fault::restart::without_digest;
 use crate::plan::description::is_merged_key;
 use crate::plan::emit::{quoted, scalar};
 use crate::plan::files::absolute;
@@ -138,6 +138,10 @@ impl Project {
         if !after.starts_with("workload:") {
             after.insert_str(0, &format!("workload: {}\n", plan.workload.as_str()));
         }
+        // Like the description's images, those of the upgrades follow their names.
+        for image in plan.restart_upgrades().filter_map(|upgrade| upgrade.image) {
+            after = after.replace(&image, without_digest(&image));
+        }
         for (program, path) in self.upgrades.iter().rev() {
             after = after.replace(program, path);
         }
@@ -168,14 +172,13 @@ fn resolved_down_to(root: &Path, path: &Path) -> PathBuf {
         .unwrap_or(path.to_owned())
 }
 
-/// The paths of the programs to which a plan upgrades.
+/// The paths of the programs and images to which a plan upgrades.
 fn upgrades(plan: &Plan) -> impl Iterator<Item = String> {
-    plan.faults
-        .iter()
-        .filter_map(|fault| match fault.spec.effect() {
-            FaultEffect::Upgrade(program) if program.starts_with('/') => Some(program),
-            _ => None,
-        })
+    let names = plan.restart_upgrades().flat_map(|upgrade| {
+        let image = upgrade.image.map(|image| without_digest(&image).to_owned());
+        upgrade.program.into_iter().chain(image)
+    });
+    names.filter(|name| name.starts_with('/'))
 }
 
 /// The nearest directory above both the plan and its file that has `plans/`, or else `outermost`.
@@ -233,6 +236,7 @@ fn mentioned_files(node: &YamlNode, here: &Path, files: &mut Vec<String>) {
 #[derive(Clone, Copy, PartialEq)]
 enum Position {
     System,
+    Previous,
     Program,
     Image,
     Tls,
@@ -245,10 +249,11 @@ impl Position {
     fn of_value(self, key: &str) -> Position {
         match (self, key) {
             (Position::System, "use") => Position::System,
-            (Position::System, "program" | "previous") | (Position::Program, _) => {
+            (Position::System, "previous") => Position::Previous,
+            (Position::System | Position::Previous, "program") | (Position::Program, _) => {
                 Position::Program
             }
-            (Position::System, "image") => Position::Image,
+            (Position::System | Position::Previous, "image") => Position::Image,
             (Position::System, "tls") => Position::Tls,
             (Position::System, "needs") => Position::Needs,
             (Position::Tls, "ca" | "cert" | "key") => Position::Path,
@@ -259,7 +264,9 @@ impl Position {
     fn is_path(self, text: &str) -> bool {
         match self {
             Position::System => builtin(text).is_none(),
-            Position::Program | Position::Needs => text.contains('/') && !text.starts_with('{'),
+            Position::Previous | Position::Program | Position::Needs => {
+                text.contains('/') && !text.starts_with('{')
+            }
             Position::Image => {
                 text.starts_with('.') || text.contains(".tar") || text.ends_with(".tgz")
             }

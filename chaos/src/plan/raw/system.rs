@@ -25,6 +25,7 @@ keys! {
         domainname: "domainname", networks: "networks", publish: "publish", service: "service",
         restart_policy: "restart_policy", health: "health", post_start: "post_start",
         port: "port", local_image: "local_image", needs_operator: "needs_operator", may_exit: "may_exit",
+        stop_grace_period: "stop_grace_period",
     }
 }
 
@@ -67,5 +68,5 @@ keys! {
 }
 
 keys! {
-    RawPrevious, "`previous`", free: false, { program: "program", role: "role", downgrade: "downgrade" }
+    RawPrevious, "`previous`", free: false, { program: "program", image: "image", env: "env", role: "role", downgrade: "downgrade" }
 }

@@ -64,9 +64,9 @@ impl Injection {
                 vec![resume, Action::Stop { nodes: up }],
                 Action::Start { nodes },
             ),
-            FaultEffect::Upgrade(program) => (
+            FaultEffect::Upgrade(upgrade) => (
                 vec![resume, Action::Stop { nodes: up }],
-                Action::Upgrade { nodes, program },
+                Action::Upgrade { nodes, upgrade },
             ),
             FaultEffect::Damage(damage) => {
                 let mut alive = nodes.clone();

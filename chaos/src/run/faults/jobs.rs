@@ -77,12 +77,12 @@ impl Run<'_> {
     pub(super) fn act(&mut self, cause: &ActionOrigin, mut action: Action) {
         if let Action::Start { nodes } | Action::Upgrade { nodes, .. } = action.clone() {
             for node in nodes {
-                if let Some(program) = self.faults.upgrades.remove(&node)
+                if let Some(upgrade) = self.faults.upgrades.remove(&node)
                     && let Action::Start { nodes } = &mut action
                 {
                     nodes.retain(|other| *other != node);
                     let nodes = vec![node];
-                    self.run_job(Job::new(cause, Action::Upgrade { nodes, program }));
+                    self.run_job(Job::new(cause, Action::Upgrade { nodes, upgrade }));
                 }
             }
         }
@@ -176,13 +176,13 @@ impl Run<'_> {
             return;
         };
         // A fault that has struck during the shutdown keeps its nodes down.
-        if let Action::Upgrade { nodes, program } = &next {
+        if let Action::Upgrade { nodes, upgrade } = &next {
             let held = nodes
                 .iter()
                 .filter(|node| self.faults.holds.keeps_down(node));
             self.faults
                 .upgrades
-                .extend(held.map(|node| (node.clone(), program.clone())));
+                .extend(held.map(|node| (node.clone(), upgrade.clone())));
         }
         if let Action::Start { nodes } | Action::Upgrade { nodes, .. } = &mut next {
             nodes.retain(|node| {

@@ -57,7 +57,7 @@ pub(super) struct ActiveFaults {
     host_faults: ActiveHostFaults,
     reconfigs: PendingReconfigs,
     /// The next program of each node that another fault has kept down in the midst of its upgrade.
-    upgrades: BTreeMap<String, String>,
+    upgrades: BTreeMap<String, crate::fault::Upgrade>,
     pub presumed_leaders: Vec<PresumedLeader>,
 }
 
@@ -394,7 +394,7 @@ impl Run<'_> {
         let action = match self.plan.faults[injection.fault].spec.effect() {
             FaultEffect::Kill => Action::Kill { nodes },
             FaultEffect::Stop | FaultEffect::Restart => Action::Stop { nodes },
-            FaultEffect::Upgrade(program) => Action::Upgrade { nodes, program },
+            FaultEffect::Upgrade(upgrade) => Action::Upgrade { nodes, upgrade },
             FaultEffect::Pause => Action::Pause { nodes },
             FaultEffect::Links(_) | FaultEffect::Modes => Action::Links { rules: Vec::new() },
             FaultEffect::Machine(_) => Action::Machine { rules: Vec::new() },

@@ -52,6 +52,8 @@ pub struct Circumstances {
     pub has_unobserved_children: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub allowed_exits: Vec<AllowedExit>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub forced_stops: Vec<ForcedStop>,
     /// The servers whose readiness probe did not pass after healing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unready: Vec<String>,
@@ -170,12 +172,23 @@ pub struct ProcessCrash {
     pub last_lines: Vec<String>,
 }
 
-/// A process exited as `may_exit` describes, and was restarted.
+/// A process exited as `may_exit` or its restart policy allows, and was restarted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AllowedExit {
     pub at_us: u64,
     pub node: String,
     pub status: String,
+    /// Whether only the restart policy allows the exit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_by_policy: bool,
+}
+
+/// A node was killed because it still ran at the end of its grace period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForcedStop {
+    pub at_us: u64,
+    pub node: String,
+    pub grace_period_us: u64,
 }
 
 /// The probe of a role or shard named another leader, or none.

@@ -20,9 +20,9 @@ use serde::{Deserialize, Serialize};
 pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
 pub use circumstances::{
-    AllowedExit, Circumstances, ClientOutage, CpuWait, CutWrite, NameOutage, NewAddress,
-    PresumedLeader, ProbeDelay, ProcessCrash, Recreation, Removal, RoleLeader, SidecarState,
-    ThreadHold,
+    AllowedExit, Circumstances, ClientOutage, CpuWait, CutWrite, ForcedStop, NameOutage,
+    NewAddress, PresumedLeader, ProbeDelay, ProcessCrash, Recreation, Removal, RoleLeader,
+    SidecarState, ThreadHold,
 };
 pub use clock_gaps::ClockGaps;
 pub use commands::{CommandFailure, CommandSummary, CommandTally, FailureKind};

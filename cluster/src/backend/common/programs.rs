@@ -1,5 +1,6 @@
 //! Looks up the programs that a description runs, and reports missing ones.
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -76,17 +77,37 @@ pub fn missing_programs(description: &Description) -> Vec<RequiredProgram> {
     needs.filter(is_missing).cloned().collect()
 }
 
-/// The programs that the plan would replace servers with, and that are not installed. Those in images cannot be looked up yet.
-pub(crate) fn missing_replacements(plan: &Plan) -> Vec<String> {
-    let is_local = plan
-        .system
-        .description()
-        .is_some_and(|it| it.images().is_empty());
-    Vec::from_iter(
-        plan.replacement_programs()
-            .into_iter()
-            .filter(|it| is_local && !is_installed(it)),
-    )
+/// The programs that the plan would replace servers with, and that cannot be run.
+pub(crate) fn missing_replacements(plan: &Plan) -> Vec<RequiredProgram> {
+    let upgrades = plan.upgrades().into_iter();
+    let programs = BTreeSet::from_iter(upgrades.filter_map(|upgrade| upgrade.program));
+    let missing = |program: String| missing_replacement(program, plan.system.description()?);
+    programs.into_iter().filter_map(missing).collect()
+}
+
+/// Why a program cannot replace that of a server, if it cannot. Those in images cannot be looked up yet.
+pub(crate) fn missing_replacement(
+    program: String,
+    description: &Description,
+) -> Option<RequiredProgram> {
+    if !description.images().is_empty() || is_installed(&program) {
+        return None;
+    }
+    // The server's own "program" may be the argument of an interpreter: a script, a JAR or a directory.
+    let takes_any_file = (description.marked_paths().iter()).any(|own| !is_installed(own));
+    let file = fs::metadata(&program).ok();
+    let reason = match file {
+        Some(file) if program.contains('/') => match (takes_any_file, file.is_dir()) {
+            (true, _) => return None,
+            (false, true) => Some("it is a directory, and the server runs an executable"),
+            (false, false) => Some("the file is not executable"),
+        },
+        _ => None,
+    };
+    Some(RequiredProgram {
+        program,
+        install: reason.map(str::to_owned),
+    })
 }
 
 /// A need such as `python3:duckdb` or `node:lmdb`: a module of an interpreter.
@@ -142,7 +163,7 @@ impl Module<'_> {
 }
 
 /// Whether a program, given by absolute path or by name, can be run.
-pub fn is_installed(program: &str) -> bool {
+fn is_installed(program: &str) -> bool {
     // `paxosctl` is already running. Joining an absolute path to a directory leaves it unchanged.
     program == "paxosctl" || find_program(program, &search_path()).is_some()
 }

@@ -1,7 +1,7 @@
 //! Routes each fault to the component that owns its target, and returns the observed changes.
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::under_test::{Action, BackendError, NodeChange, STOP_TIMEOUT};
+use paxosctl_engine::under_test::{Action, BackendError, NodeChange};
 
 use super::ExternalBackend;
 use super::faults::take_offline;
@@ -72,8 +72,8 @@ impl ExternalBackend {
             Action::Kill { .. } => self.begin_exit(node, false),
             Action::Stop { .. } => self.begin_exit(node, true),
             Action::Start { .. } => Ok(self.begin_start(node)),
-            Action::Upgrade { program, .. } => {
-                let refusal = self.nodes.upgrade(node, program);
+            Action::Upgrade { upgrade, .. } => {
+                let refusal = self.nodes.upgrade(node, upgrade);
                 Ok(self.begin_start(node).after(refusal))
             }
             Action::Step { step, .. } => self
@@ -97,7 +97,7 @@ impl ExternalBackend {
         if matches!(action, Action::Stop { .. }) && !self.nodes.node_mut(node)?.is_up(process) {
             // It has counted as down since the stop began, so an exit meanwhile completes the stop.
             self.lifecycle.allowed_exits_mut().cancel(name);
-            return Some(Job::exit(name, monotonic()));
+            return Some(Job::exit(name, monotonic(), None));
         }
         self.begin_job(action)
     }
@@ -108,13 +108,16 @@ impl ExternalBackend {
         self.send_signal(node, is_graceful)
             .map_err(|change| exited.unwrap_or(change))?;
         if !is_graceful {
-            return Ok(Job::exit(node, monotonic()));
+            return Ok(Job::exit(node, monotonic(), None));
         }
-        let kill_at = monotonic() + STOP_TIMEOUT;
-        if let Some(server) = self.nodes.node_mut(node) {
+        let (name, process) = split_name(node);
+        let server = self.nodes.node_mut(name).expect("it was signalled");
+        let grace_period = server.spec.options.grace_period();
+        let kill_at = monotonic() + grace_period;
+        if process.is_none() {
             server.sandbox.stop_by(kill_at);
         }
-        Ok(Job::exit(node, kill_at))
+        Ok(Job::exit(node, kill_at, Some(grace_period)))
     }
 
     fn begin_start(&mut self, name: &str) -> Job {

@@ -64,7 +64,7 @@ use triggers::Triggers;
 
 pub(crate) use super::common::load::{count as count_loads, further_writes};
 pub(crate) use super::common::output_capture::last_lines as last_words;
-pub use super::common::programs::{find_program, is_installed, missing_programs, search_path};
+pub use super::common::programs::{find_program, missing_programs, search_path};
 pub(crate) use client::malformed_log;
 pub use error::StartError;
 pub(crate) use monitors::file_operations;

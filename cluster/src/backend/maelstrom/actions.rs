@@ -12,7 +12,7 @@ use super::MaelstromBackend;
 use super::start::Handshake;
 use crate::clock::monotonic;
 use crate::process::SIGNAL_TIMEOUT;
-use crate::process::wait::{run_jobs, survived_kill};
+use crate::process::wait::{forced_stop_status, run_jobs, survived_kill};
 
 /// Time allowed for a node to stop gracefully.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -79,7 +79,11 @@ impl MaelstromBackend {
             &mut Job::Exiting(index, kill_at) => {
                 let node = self.names[index].clone();
                 if !self.nodes[index].is_up() {
-                    let status = self.last_exit(index);
+                    let mut status = self.last_exit(index);
+                    if monotonic() >= kill_at && ExitStatus::parse(&status) == ExitStatus::Signal(9)
+                    {
+                        status = forced_stop_status(STOP_TIMEOUT);
+                    }
                     return Some(NodeChange::Exited { node, status });
                 }
                 if monotonic() >= kill_at {

@@ -8,6 +8,7 @@ use paxosctl_engine::name;
 use paxosctl_engine::plan::Fault;
 use paxosctl_engine::run::{rules, shell_quote};
 use paxosctl_engine::schedule::{ClusterView, ResolvedTarget};
+use paxosctl_engine::system::Description;
 use paxosctl_faults::ServerId;
 use paxosctl_faults::link::{Rule, Side};
 use paxosctl_text::message;
@@ -15,10 +16,11 @@ use paxosctl_text::message;
 use super::disks::{await_crashes, require_disk_support};
 use super::handle::ClusterHandle;
 use super::outcome::Outcome;
-use crate::backend::external::is_installed;
+use crate::backend::common::programs::missing_replacement;
 use crate::cli::{FaultOptions, link_hint, quoting_hint};
 use crate::clock::monotonic;
 use crate::exit::{Exit, Failure};
+use crate::images::{local, without_digest};
 use crate::interrupt::Interrupt;
 use crate::output::note;
 use crate::randomness::default_seed;
@@ -53,9 +55,16 @@ pub fn inject_fault(request: &InjectRequest) -> Result<Exit, Failure> {
         };
         let (lasts, effect) = (fault.lasts, fault.action.effect());
         interrupt.check()?;
+        let timeout = ACTION_TIMEOUT + session.beginning.system().longest_grace_period();
         let id = submit(&mut session.supervisor, fault, outcome)?;
         if let (Some(lasts), Some((_, length))) = (lasts, &request.duration) {
-            let waited = await_heal(&mut session.supervisor, id, (lasts, length), outcome);
+            let waited = await_heal(
+                &mut session.supervisor,
+                id,
+                (lasts, length),
+                timeout,
+                outcome,
+            );
             if let Err(Failure::Interrupted { .. }) = waited {
                 // The first connection still waits for the timer.
                 session.supervisor =
@@ -69,7 +78,7 @@ pub fn inject_fault(request: &InjectRequest) -> Result<Exit, Failure> {
             }
             return waited;
         }
-        let report = next_report(&mut session.supervisor, ACTION_TIMEOUT, INTERRUPT_GRACE);
+        let report = next_report(&mut session.supervisor, timeout, INTERRUPT_GRACE);
         let report = report.inspect_err(|failure| outcome.leave_running(id, failure))?;
         let exit = outcome.add_injection(id, report)?;
         if let (Exit::Success, Some(FaultEffect::Machine(host_fault))) = (exit, effect)
@@ -111,13 +120,14 @@ fn await_heal(
     supervisor: &mut Connection,
     id: FaultId,
     (lasts, length): (Duration, &str),
+    timeout: Duration,
     outcome: &mut Outcome,
 ) -> Result<Exit, Failure> {
-    let report = next_report(supervisor, ACTION_TIMEOUT, Duration::ZERO)?;
+    let report = next_report(supervisor, timeout, Duration::ZERO)?;
     let exit = outcome.add_injection(id, report)?;
     if exit == Exit::Success {
         note(&format!("healing in {length}; Ctrl-C heals it now"));
-        let timeout = lasts.saturating_add(ACTION_TIMEOUT);
+        let timeout = lasts.saturating_add(timeout);
         outcome.add(next_report(supervisor, timeout, Duration::ZERO)?)?;
     }
     Ok(exit)
@@ -162,11 +172,9 @@ fn prepare(
     raw.on = session.with_server_names(&raw.on);
     let duration = (request.duration.as_ref()).map(|(key, length)| (*key, length.as_str()));
     let mut view = session.view()?;
-    let fault = session.parse_fault(&raw, duration, &view)?;
-    let system = session.beginning.system().description();
-    // An image's programs are not on this machine, so they cannot be checked.
-    if system.is_none_or(|known| known.images().is_empty()) {
-        require_program(&fault.spec)?;
+    let mut fault = session.parse_fault(&raw, duration, &view)?;
+    if let Some(description) = session.beginning.system().description() {
+        prepare_upgrade(&mut fault.spec, description)?;
     }
     require_disk_support(session, &fault.spec)?;
     let description = fault.spec.to_string();
@@ -191,16 +199,31 @@ fn prepare(
     }))
 }
 
+/// Fetches and pins the image of an upgrade, so that the supervisor finds it in the cache.
+///
 /// # Errors
-/// A server would be stopped for a program that cannot be started.
-fn require_program(spec: &FaultSpec) -> Result<(), Failure> {
-    match spec.effect() {
-        FaultEffect::Upgrade(program) if !is_installed(&program) => Err(Failure::Usage(format!(
-            "cannot find the executable {}; no server was stopped",
-            message(&program)
-        ))),
-        _ => Ok(()),
+/// A server would be stopped for a program or an image that cannot be started.
+fn prepare_upgrade(spec: &mut FaultSpec, description: &Description) -> Result<(), Failure> {
+    let FaultEffect::Upgrade(upgrade) = spec.effect() else {
+        return Ok(());
+    };
+    let upgrade = description.resolve(&upgrade, description.previous.as_ref());
+    let program = upgrade.program;
+    if let Some(missing) = program.and_then(|program| missing_replacement(program, description)) {
+        let reason = missing.install.map(|reason| format!(" ({reason})"));
+        return Err(Failure::Usage(format!(
+            "cannot find the executable {}{}; no server was stopped",
+            message(&missing.program),
+            reason.unwrap_or_default()
+        )));
     }
+    if let Some(name) = upgrade.image {
+        let digest = local::get(&name, description)?.digest;
+        if let Some(written) = spec.image_mut().filter(|written| **written == name) {
+            *written = format!("{}@{digest}", without_digest(&name));
+        }
+    }
+    Ok(())
 }
 
 /// Resolves the fault's selector, waiting for a leader if necessary.

@@ -1,19 +1,18 @@
 //! Converts command-line arguments to an entry of a plan's `faults`.
 
+use paxosctl_engine::plan::absolute_image;
+
 use super::apply::InjectRequest;
 use crate::cli::FaultCommand;
 use crate::state::{Clusters, RawFault};
 
 impl InjectRequest {
     pub(in crate::commands) fn new(args: FaultCommand, clusters: Clusters) -> InjectRequest {
-        let is_program = |key: &str| key == "program";
-        let options = args
-            .parameters
-            .into_iter()
-            .map(|(key, value)| match is_program(key) {
-                true => (key.to_owned(), absolute_program(value)),
-                false => (key.to_owned(), value),
-            });
+        let options = args.parameters.into_iter().map(|(key, value)| match key {
+            "program" => (key.to_owned(), absolute_program(value)),
+            "image" => (key.to_owned(), absolute_image(&value)),
+            _ => (key.to_owned(), value),
+        });
         InjectRequest {
             fault: RawFault {
                 verb: args.kind.name.to_owned(),

@@ -47,9 +47,9 @@ pub(in crate::explore) struct Comparison {
 fn final_release(plan: &Plan, result: &RunResult) -> Option<Release> {
     let mut last = None;
     for fault in &plan.faults {
-        if let FaultEffect::Upgrade(program) = fault.spec.effect() {
+        if let FaultEffect::Upgrade(upgrade) = fault.spec.effect() {
             injections(fault, result).find(|row| row.bit)?;
-            last = Release::from_placeholder(&program);
+            last = upgrade.release();
         }
     }
     last

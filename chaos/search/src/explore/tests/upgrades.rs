@@ -10,7 +10,7 @@ use paxosctl_engine::system::Release;
 fn starts(plan: &Plan, release: Release) -> bool {
     plan.faults
         .iter()
-        .any(|it| it.spec.effect() == FaultEffect::Upgrade(release.placeholder().to_owned()))
+        .any(|it| it.spec.effect() == FaultEffect::Upgrade(release.upgrade()))
 }
 
 fn search(previous: &str, is_violated: impl Fn(&Plan) -> bool) -> (Verdict, Vec<Origin>) {

@@ -7,14 +7,14 @@ use ports::{port_ranges, read_cut};
 
 use super::FaultScope;
 use super::modes::read_modes;
-use super::steps::{check_replaceable, read_step};
+use super::steps::{check_upgrade, read_step};
 use super::targets::{new_member, nodes_for, read_links, read_member};
 use crate::fault::new_address::NEW_ADDRESS;
 use crate::fault::{
     ErrorLocation, FaultEffect, FaultKind, FaultSpec, ParamSpec, ParamType, ParamValue, Params,
     Selector, SelectorKind,
 };
-use crate::plan::description::read_program;
+use crate::plan::description::{read_program, read_variables, resolve_image};
 use crate::plan::error::SourceSpan;
 use crate::plan::raw::{KeyMap, RawEntry};
 use crate::plan::reader::Reader;
@@ -142,9 +142,8 @@ fn validate_params(
         };
         reader.error(span, &error.message, &error.help);
     }
-    if let (FaultEffect::Upgrade(program), Some(entry)) = ((kind.effect)(&params), given("program"))
-    {
-        check_replaceable(reader, entry, given("node"), &program, scope);
+    if let (FaultEffect::Upgrade(upgrade), Some(key_map)) = ((kind.effect)(&params), key_map) {
+        check_upgrade(reader, key_map, &upgrade, scope);
     }
     param_errors.is_empty().then_some(params)
 }
@@ -158,6 +157,16 @@ fn param_value(
     match key.takes {
         _ if key.is_port() => Some(crate::fault::ports::value(&port_ranges(reader, entry)?)),
         ParamType::Program => read_program(reader, entry, scope.dir).map(ParamValue::Text),
+        ParamType::Image => Some(ParamValue::Text(resolve_image(
+            reader.text(entry)?,
+            scope.dir,
+        ))),
+        ParamType::Variables => match scope.system.and_then(System::description) {
+            Some(description) => read_variables(reader, entry, description, scope.names.servers)
+                .map(ParamValue::Variables),
+            // The caller rejects the key, or has rejected the system.
+            None => Some(ParamValue::Variables(Default::default())),
+        },
         ParamType::Messages if scope.names.server_naming.is_maelstrom() => {
             named_messages(reader, entry, "type", |text| {
                 Ok(vec![text.trim().to_owned()])

@@ -1,4 +1,4 @@
-//! Lowers operator actions on an external system: program upgrades and named steps.
+//! Lowers operator actions on an external system: upgrades and named steps.
 
 use std::collections::BTreeSet;
 
@@ -6,28 +6,72 @@ use paxosctl_judge::workloads::Restore;
 
 use super::{FaultScope, read_nodes};
 use crate::fault::step::STEP;
-use crate::fault::{FaultEffect, FaultKind, FaultSpec, ParamValue, Selector};
-use crate::plan::description::reject_unmarked;
+use crate::fault::{FaultEffect, FaultKind, FaultSpec, ParamValue, Selector, Upgrade};
+use crate::plan::description::{NO_IMAGE, reject_unmarked};
 use crate::plan::error::{SourceSpan, suggest_or_list};
 use crate::plan::lower::releases::{check_release, check_release_target};
-use crate::plan::raw::RawEntry;
+use crate::plan::raw::{KeyMap, RawEntry};
 use crate::plan::reader::Reader;
 use crate::plan::{Fault, Plan};
 use crate::system::{Description, Release, System};
 use crate::units::format_duration;
 
+/// Checks that the targets of a restart have what it replaces.
+pub(super) fn check_upgrade(
+    reader: &mut Reader,
+    keys: &KeyMap,
+    upgrade: &Upgrade,
+    scope: &FaultScope,
+) {
+    let node = keys.get("node");
+    for (key, name) in [("program", &upgrade.program), ("image", &upgrade.image)] {
+        let Some((entry, name)) = keys.get(key).zip(name.as_deref()) else {
+            continue;
+        };
+        match Release::from_placeholder(name) {
+            Some(release) => {
+                check_release_target(reader, node, scope);
+                check_release(reader, entry, release, scope.system);
+            }
+            None if key == "image" => check_has_image(reader, entry, node, scope),
+            None => check_replaceable(reader, entry, node, name, scope),
+        }
+    }
+}
+
+/// Checks that each named target is a whole node with an image. The other targets are known only at injection time.
+fn check_has_image(
+    reader: &mut Reader,
+    entry: RawEntry,
+    node: Option<RawEntry>,
+    scope: &FaultScope,
+) {
+    let Some(description) = scope.system.and_then(System::description) else {
+        return;
+    };
+    let targets = node.and_then(|node| node.value.text()).unwrap_or_default();
+    let lacks_image = |target: &str| {
+        let is_named = scope.names.is_server(target)
+            || description.role(target).is_some()
+            || description.sidecars.contains_key(target);
+        is_named && description.server_spec(target).container.image.is_none()
+    };
+    if description.images().is_empty() || targets.split(',').map(str::trim).any(lacks_image) {
+        reader.error(entry.key.span, NO_IMAGE.0, NO_IMAGE.1);
+    } else if targets.contains('/') {
+        let message = "the processes of a server share its image";
+        reader.error(entry.key.span, message, "restart the whole server");
+    }
+}
+
 /// Checks that the description identifies the program that `program` replaces.
-pub(super) fn check_replaceable(
+fn check_replaceable(
     reader: &mut Reader,
     entry: RawEntry,
     node: Option<RawEntry>,
     program: &str,
     scope: &FaultScope,
 ) {
-    if let Some(release) = Release::from_placeholder(program) {
-        check_release_target(reader, node, scope);
-        return check_release(reader, entry, release, scope.system);
-    }
     let description = scope.system.and_then(System::description);
     let Some(description) = description else {
         return;

@@ -1,4 +1,5 @@
-//! Restarts a server that exits by design, as its service manager would.
+//! Restarts a server that exits by design, as its service manager would. An exit is by design if the server announces it with a text
+//! of `may_exit`, or if it follows a fault, is no crash, and the restart policy covers it.
 //!
 //! The service manager is part of the system under test. The run therefore goes on counting the server as running, and the outage
 //! counts against the plan's limits.
@@ -7,6 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use paxosctl_engine::crash_report::Crash;
 use paxosctl_engine::name::server_of;
 use paxosctl_engine::saved::record::AllowedExit;
 use paxosctl_engine::under_test::NodeChange;
@@ -32,6 +34,8 @@ pub struct AllowedExits {
     pending: BTreeMap<String, PendingRestart>,
     /// By server index.
     records: BTreeMap<usize, ExitRecord>,
+    /// The restarts of each process since a fault last stopped or started it, which `on-failure:N` limits.
+    attempts: BTreeMap<String, u32>,
 }
 
 #[derive(Debug)]
@@ -53,7 +57,7 @@ struct ExitRecord {
 }
 
 impl AllowedExits {
-    /// Begins the restart of a process if it has announced this exit, and returns whether it has. The exits of a server that
+    /// Begins the restart of a process if this exit is by design, and returns whether it is. The exits of a server that
     /// leaves or joins belong to that membership change.
     pub(super) fn restart_if_allowed(
         &mut self,
@@ -64,8 +68,17 @@ impl AllowedExits {
     ) -> bool {
         let (now, at_us) = (journal.now(), journal.now_us());
         let is_absent = nodes.is_absent(&nodes.server(index).name);
+        let attempts = self.attempts.get(&exit.node).copied().unwrap_or(0);
+        let policy = nodes.server(index).spec.options.restart_policy;
+        let is_by_policy = !exit.is_announced
+            && nodes.map().has_had_fault
+            && policy.is_some_and(|policy| policy.allows(!exit.status.is_success(), attempts))
+            && matches!(
+                exit.status.crash(&exit.last_lines),
+                None | Some(Crash::Unclear)
+            );
         let server = nodes.server_mut(index);
-        if !exit.is_announced
+        if !(exit.is_announced || is_by_policy)
             || journal.began_at().is_none()
             || is_absent
             || server.sandbox.is_stopping()
@@ -88,8 +101,10 @@ impl AllowedExits {
             at_us,
             node: node.clone(),
             status: status.clone(),
+            is_by_policy,
         });
         self.cancel(&node);
+        self.attempts.insert(node.clone(), attempts + 1);
         let restart = PendingRestart {
             job: Restart::AwaitingExit,
             status,
@@ -122,9 +137,11 @@ impl AllowedExits {
 
     /// Leaves the restart of a server or process to a fault that stops or starts it. Returns its exit, if one was pending.
     pub fn cancel(&mut self, node: &str) -> Option<NodeChange> {
+        let is_affected = |name: &str| name == node || server_of(name) == node;
+        self.attempts.retain(|name, _| !is_affected(name));
         let pending = std::mem::take(&mut self.pending).into_iter();
         let (cancelled, others): (BTreeMap<_, _>, _) =
-            pending.partition(|(name, _)| name == node || server_of(name) == node);
+            pending.partition(|(name, _)| is_affected(name));
         self.pending = others;
         let mut exited = None;
         for PendingRestart { job, status, .. } in cancelled.into_values() {

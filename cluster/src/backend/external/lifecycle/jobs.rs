@@ -4,6 +4,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::record::ForcedStop;
 use paxosctl_engine::under_test::{Action, CommandId, NodeChange};
 use paxosctl_hosts::Disk;
 
@@ -16,7 +18,7 @@ use crate::backend::external::nodes::Nodes;
 use crate::backend::external::operator::Operator;
 use crate::clock::monotonic;
 use crate::process::SIGNAL_TIMEOUT;
-use crate::process::wait::survived_kill;
+use crate::process::wait::{forced_stop_status, survived_kill};
 use crate::sync_util::join;
 
 /// The status of a server that has not exited yet, long after SIGKILL.
@@ -36,6 +38,8 @@ enum State {
     /// The node was signalled. If it has not exited by this time, it is killed, and its status shows it.
     Exiting {
         kill_at: Duration,
+        /// `None` if the signal was SIGKILL.
+        grace_period: Option<Duration>,
     },
     /// An operator action with this name is running.
     Acting(CommandId, String),
@@ -58,8 +62,14 @@ impl Job {
     }
 
     /// Waits for the exit of a node that was signalled, and kills it at this monotonic time.
-    pub fn exit(node: &str, kill_at: Duration) -> Job {
-        Job::new(node, State::Exiting { kill_at })
+    pub fn exit(node: &str, kill_at: Duration, grace_period: Option<Duration>) -> Job {
+        Job::new(
+            node,
+            State::Exiting {
+                kill_at,
+                grace_period,
+            },
+        )
     }
 
     pub fn start(node: &str) -> Job {
@@ -97,7 +107,10 @@ impl Job {
         let node = &self.node;
         let change = match self.state {
             State::Done => return Ok(self.changes),
-            State::Exiting { kill_at } => exit_change(node, kill_at, nodes),
+            State::Exiting {
+                kill_at,
+                grace_period,
+            } => exit_change(node, kill_at, grace_period, nodes, journal),
             State::Acting(command, ref action) => {
                 operator.take_result(command).map(|result| match result {
                     Ok(printed) => NodeChange::Stepped {
@@ -147,7 +160,13 @@ impl Job {
     }
 }
 
-fn exit_change(name: &str, kill_at: Duration, nodes: &mut Nodes) -> Option<NodeChange> {
+fn exit_change(
+    name: &str,
+    kill_at: Duration,
+    grace_period: Option<Duration>,
+    nodes: &mut Nodes,
+    journal: &mut Journal,
+) -> Option<NodeChange> {
     let (node, process) = split_name(name);
     let (server, now) = (nodes.node_mut(node)?, monotonic());
     let exited = |status| NodeChange::Exited {
@@ -155,7 +174,11 @@ fn exit_change(name: &str, kill_at: Duration, nodes: &mut Nodes) -> Option<NodeC
         status,
     };
     if let Some(status) = server.exit_status(process) {
-        return Some(exited(status.to_string()));
+        let was_killed = server.killed_at >= Some(kill_at);
+        return Some(exited(match grace_period {
+            Some(period) if was_killed => record_forced_stop(name, period, journal),
+            _ => status.to_string(),
+        }));
     }
     if now >= kill_at {
         // Repeat the signal: a killed process may have just started waiting for an fsync.
@@ -170,4 +193,15 @@ fn exit_change(name: &str, kill_at: Duration, nodes: &mut Nodes) -> Option<NodeC
     // It is blocked on a stalled disk and will die later. Unless it counts as down, nothing restarts it.
     server.sandbox.stop_by(kill_at);
     Some(exited(STILL_DYING.into()))
+}
+
+/// Records that a graceful stop ended in a kill. Returns the node's exit status.
+fn record_forced_stop(node: &str, grace_period: Duration, journal: &mut Journal) -> String {
+    let (at_us, grace_period_us) = (journal.now_us(), micros(grace_period));
+    journal.circumstances_mut().forced_stops.push(ForcedStop {
+        at_us,
+        node: node.to_owned(),
+        grace_period_us,
+    });
+    forced_stop_status(grace_period)
 }

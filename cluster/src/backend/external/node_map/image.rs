@@ -21,32 +21,32 @@ pub(super) type Images = BTreeMap<String, Image>;
 /// # Errors
 /// An image cannot be fetched, or does not support the plan's faults.
 pub fn pin_images(plan: &mut Plan, pinned: &[String]) -> Result<(), Failure> {
+    crate::redact::warn_about_literals(plan);
+    plan.edit_images(|name| {
+        // An upgrade may name another digest of the same image.
+        let is_named = |image: &&String| without_digest(image) == without_digest(name);
+        if !pinned.contains(name)
+            && let Some(given) = pinned.iter().find(is_named)
+        {
+            name.clone_from(given);
+        }
+    });
     let Some(description) = plan.system.description_mut() else {
         return Ok(());
     };
     services::print_notes(description, &plan.path, &plan.source);
-    crate::redact::warn_about_literals(description);
     paxosctl_engine::input_files::record_named_in(description);
-    for name in description.images_mut() {
-        let given = pinned
-            .iter()
-            .find(|image| without_digest(image) == without_digest(name));
-        *name = given.unwrap_or(name).clone();
-    }
     for (service, image) in pinned.iter().filter_map(|arg| services::split_image(arg)) {
         services::replace_image(description, service, image);
     }
     local::pin(description)?;
     let description = description.clone();
     let images = get(plan, &description)?;
-    for name in plan
-        .system
-        .description_mut()
-        .into_iter()
-        .flat_map(Description::images_mut)
-    {
-        *name = format!("{}@{}", without_digest(name), images[name].digest);
-    }
+    plan.edit_images(|name| {
+        if let Some(image) = images.get(name) {
+            *name = format!("{}@{}", without_digest(name), image.digest);
+        }
+    });
     Ok(())
 }
 
@@ -62,7 +62,7 @@ pub(crate) fn fetch_images(
         return Ok(());
     };
     description.here = locate(&description.here);
-    let mut names = description.images().into_iter();
+    let mut names = plan.images().into_iter();
     names.try_for_each(|name| local::get(&name, &description).map(drop))
 }
 
@@ -74,18 +74,18 @@ pub fn check_pinned<'a>(
     plans: impl Iterator<Item = &'a Plan>,
     pinned: &[String],
 ) -> Result<(), Failure> {
-    let descriptions: Vec<&Description> =
-        plans.filter_map(|plan| plan.system.description()).collect();
+    let (mut descriptions, mut names) = (Vec::new(), Vec::new());
+    for plan in plans {
+        descriptions.extend(plan.system.description());
+        plan.clone().edit_images(|name| names.push(name.clone()));
+    }
     for arg in pinned {
         let mut all = descriptions.iter().copied();
         let name = without_digest(arg);
-        let is_named = |description: &Description| {
-            (description.images().iter()).any(|image| without_digest(image) == name)
-        };
         let problem = match services::split_image(arg) {
             Some((service, _)) if all.any(|it| services::has_service(it, service)) => continue,
             Some((service, _)) => format!("no plan runs a Compose service `{service}`"),
-            None if all.any(is_named) => continue,
+            None if names.iter().any(|image| without_digest(image) == name) => continue,
             None => format!(
                 "no plan uses the image `{name}`: write --image NAME@DIGEST to pin an image, or --image \
                  SERVICE=IMAGE to replace the image of a Compose service"
@@ -96,13 +96,17 @@ pub fn check_pinned<'a>(
     Ok(())
 }
 
-/// All images of a description, pulled if they are missing.
+/// All images of a plan with this description, pulled if they are missing.
 ///
 /// # Errors
 /// An image cannot be fetched, or does not support the plan's faults.
 pub fn get(plan: &Plan, description: &Description) -> Result<Images, Failure> {
     let mut images = Images::new();
-    for name in description.images() {
+    let upgraded = plan
+        .upgrades()
+        .into_iter()
+        .filter_map(|upgrade| upgrade.image);
+    for name in description.images().into_iter().chain(upgraded) {
         images.insert(name.clone(), local::get(&name, description)?);
     }
     for server in plan.servers().iter().filter(|_| plan.needs_disks()) {

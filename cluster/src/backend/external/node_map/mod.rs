@@ -4,6 +4,7 @@ mod access;
 pub(super) mod antithesis;
 pub(super) mod assertion_files;
 mod bundled;
+mod deployments;
 pub(super) mod image;
 mod names;
 mod plain_files;
@@ -22,7 +23,7 @@ use paxosctl_engine::plan::Plan;
 pub use paxosctl_engine::run::closing::READER;
 use paxosctl_engine::schedule;
 use paxosctl_engine::system::{
-    Claim, Command, Description, EventSource, Host as Place, Layout, Placeholders, Release,
+    Claim, Command, Deployment, Description, EventSource, Host as Place, Layout, Placeholders,
 };
 use paxosctl_engine::workload::{Model, ModelExt, SessionState};
 use paxosctl_faults::ServerId;
@@ -132,8 +133,10 @@ pub struct NodeMap {
     pub has_disks: bool,
     /// Whether disks are copied when the run begins, for rollbacks.
     pub rolls_back: bool,
-    /// The release with which the servers start.
-    pub release: Release,
+    /// The upgrades of each node, including the release with which it starts.
+    deployments: BTreeMap<String, Deployment>,
+    /// Whether a fault has been injected.
+    pub(super) has_had_fault: bool,
     /// Initial clock offsets by server, in microseconds. `None` if all servers use the machine's clock.
     pub clocks: Option<BTreeMap<String, i64>>,
     pub has_clock_faults: bool,
@@ -223,7 +226,8 @@ impl NodeMap {
             seed,
             workload: plan.workload,
             has_disks: plan.needs_disks(),
-            release: plan.release,
+            deployments: deployments::initial(plan, description),
+            has_had_fault: false,
             // The copy takes virtual time, so a later fault must not decide whether it is made.
             // A generated run gets no manual faults.
             rolls_back: plan.has_roll_back()
@@ -461,13 +465,15 @@ impl NodeMap {
         Ok([vec![("PATH".into(), search_path())], variables].concat())
     }
 
-    /// The variables that the description sets for a node.
+    /// The variables that the description and the upgrades set for a node.
     pub(super) fn variables(&self, node: &str) -> Result<Vec<(OsString, OsString)>, ExpandError> {
         let mut env = Vec::new();
         if self.flushes_lines && self.is_server(node) {
             env.push(("PYTHONUNBUFFERED".into(), "1".into()));
         }
-        for (name, text) in &self.description.server_spec(node).env {
+        let mut texts = self.description.server_spec(node).env;
+        texts.extend(self.deployment(node).env);
+        for (name, text) in &texts {
             env.push((
                 name.into(),
                 self.fill(text, node, ProcessShare::WHOLE)?.into(),

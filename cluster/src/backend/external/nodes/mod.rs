@@ -13,6 +13,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use paxosctl_engine::fault::Upgrade;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::saved::record::SidecarState;
 use paxosctl_engine::system::{DependencyOrder, Description};
@@ -177,6 +178,7 @@ impl Nodes {
             server.http_requests.note_fault();
         }
         self.map.creations.note_fault(monotonic());
+        self.map.has_had_fault = true;
     }
 
     /// The servers and the sidecars.
@@ -211,13 +213,11 @@ impl Nodes {
         })
     }
 
-    /// Replaces a node's program from its next start on. Returns a no-op if that is impossible.
-    pub fn upgrade(&mut self, name: &str, program: &str) -> Option<NodeChange> {
+    /// Upgrades a node from its next start on. Returns a no-op if that is impossible.
+    pub fn upgrade(&mut self, name: &str, upgrade: &Upgrade) -> Option<NodeChange> {
         let (node, process) = split_name(name);
-        let (mut servers, map) = self.all_with_map();
-        let server = servers.find(|server| server.name == node)?;
-        let unmarked = server.upgrade(process, program, map).err()?;
-        Some(NodeChange::noop(name, &unmarked.to_string()))
+        let reason = self.map.upgrade(node, process, upgrade).err()?;
+        Some(NodeChange::noop(name, &reason))
     }
 
     pub fn launch_sidecar(

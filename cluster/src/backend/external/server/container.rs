@@ -42,7 +42,12 @@ const SETUID_ERRORS: [&str; 11] = [
 ///
 /// # Errors
 /// The directories cannot be created.
-pub fn rootfs(node: &str, spec: &ServerSpec, map: &NodeMap) -> Result<Option<RootFs>, StartError> {
+pub fn rootfs(
+    node: &str,
+    spec: &ServerSpec,
+    layer: PathBuf,
+    map: &NodeMap,
+) -> Result<Option<RootFs>, StartError> {
     // Nodes without an image need these files too, and link to them.
     if let Some(dir) = &map.bundled {
         dir.extract()
@@ -56,7 +61,6 @@ pub fn rootfs(node: &str, spec: &ServerSpec, map: &NodeMap) -> Result<Option<Roo
     else {
         return Ok(None);
     };
-    let layer = map.layer(node);
     private_fs::make_dir(&layer).map_err(|error| StartError::File(layer.clone(), error))?;
     let mut rootfs = RootFs::new(image.clone(), &layer);
     rootfs

@@ -14,6 +14,7 @@ mod restart_policy;
 mod shutdown;
 mod sidecar;
 mod signals;
+mod upgrade;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -26,8 +27,7 @@ use std::time::Duration;
 
 use nix::unistd::Pid;
 use paxosctl_engine::system::{
-    Command, Description, FileTemplate, Process, ReadinessProbe, Release, ServerSpec,
-    UnmarkedProgram,
+    Command, Deployment, FileTemplate, Process, ReadinessProbe, ServerSpec,
 };
 use paxosctl_engine::under_test::{ExitStatus, ExpectedExit};
 use paxosctl_hosts::internal::{line_buffered_channel, probe_half_open};
@@ -103,9 +103,10 @@ pub struct Server {
     pub(super) ready_at: Option<Duration>,
     /// Number of restarts by this paxosctl process.
     pub restarts: u64,
-    /// Replacement programs from a rolling upgrade, by process name.
-    upgrades: BTreeMap<String, String>,
-    release: Release,
+    /// Monotonic time of the last SIGKILL.
+    pub(super) killed_at: Option<Duration>,
+    /// The upgrades that `spec` and `rootfs` include.
+    deployment: Deployment,
     /// Further arguments of the first process, since the server was removed and added again.
     pub(super) join_args: Vec<String>,
     /// Whether its directory is emptied at its next start, because it rejoins.
@@ -144,7 +145,7 @@ impl ServerProcess {
 impl Server {
     /// Creates the server's directory and host, without starting anything.
     pub fn new(name: &str, map: &NodeMap, network: &Network) -> Result<Server, StartError> {
-        Server::with_spec(name, map.description.server_spec(name), map, network)
+        Server::with_spec(name, map.deployed_spec(name)?, map, network)
     }
 
     /// Like [`Server::new`], for a host that the description does not list.
@@ -164,12 +165,12 @@ impl Server {
         if let Some(disk) = &disk {
             disk.block_torn_writes();
         }
-        let rootfs = container::rootfs(name, &spec, map)?;
+        let rootfs = container::rootfs(name, &spec, map.layer(name), map)?;
         container::apply_defaults(&mut spec, rootfs.as_ref());
         let mut sandbox = Sandbox::start_on(disk.as_ref(), rootfs.as_ref(), name, map, network)?;
         let clock = ServerClock::new(name, map);
         clock.apply_to(&mut sandbox.host)?;
-        let mut server = Server {
+        Ok(Server {
             name: name.to_owned(),
             sandbox,
             clock,
@@ -196,18 +197,12 @@ impl Server {
             started_at: Duration::ZERO,
             ready_at: None,
             restarts: 0,
-            upgrades: BTreeMap::new(),
-            release: Release::Current,
+            killed_at: None,
+            deployment: map.deployment(name),
             join_args: Vec::new(),
             is_wipe_due: false,
             output_logs: BTreeMap::new(),
-        };
-        if !map.release.is_current() && !server.spec.start.is_empty() {
-            server
-                .upgrade(None, map.release.placeholder(), map)
-                .map_err(|it| StartError::Description(it.to_string()))?;
-        }
-        Ok(server)
+        })
     }
 
     /// Advances the `prepare` commands. Returns whether all are done.
@@ -343,12 +338,16 @@ impl Server {
         }
     }
 
-    /// Replaces the host if its init process was killed, or the server has a new address.
+    /// Applies the server's upgrades. Replaces the host if its init process was killed, or the server has a new address or image.
     ///
     /// # Errors
     /// The host cannot be created.
     pub fn renew_host(&mut self, map: &NodeMap, network: &Network) -> Result<(), StartError> {
-        if self.sandbox.host.is_lost() || Some(self.sandbox.address) != map.address(&self.name) {
+        let has_new_image = self.apply_upgrades(map)?;
+        if has_new_image
+            || self.sandbox.host.is_lost()
+            || Some(self.sandbox.address) != map.address(&self.name)
+        {
             self.sandbox.host.end();
             let (disk, rootfs) = (self.disk.as_ref(), self.rootfs.as_ref());
             self.sandbox = Sandbox::start_on(disk, rootfs, &self.name, map, network)?;
@@ -435,7 +434,7 @@ impl Server {
         let program = self.program(&process.command, words.as_deref(), map)?;
         let mut program = program(stdout, stderr);
         assertion_files::assign_file(&mut program.env, &self.name, words.is_some(), map);
-        let pid = simulation::launch(&self.name, self.release, || {
+        let pid = simulation::launch(&self.name, self.deployment.release, || {
             self.sandbox.spawn(|host| match words {
                 Some(_) => host.run_entrypoint(program),
                 None => host.run(program),
@@ -542,36 +541,5 @@ impl Server {
         self.programs
             .iter()
             .for_each(|process| process.output.drain());
-    }
-
-    /// Replaces the program of this process, or of the first one, from its next start on.
-    ///
-    /// # Errors
-    /// It is unclear which argument of the command is the program.
-    pub fn upgrade(
-        &mut self,
-        process: Option<&str>,
-        program: &str,
-        map: &NodeMap,
-    ) -> Result<(), UnmarkedProgram> {
-        let first = self.spec.start.first().map(|process| process.name.as_str());
-        let process = process.or(first).unwrap_or_default().to_owned();
-        self.release = Release::from_placeholder(program).unwrap_or(Release::Current);
-        match map.description.replacement(&self.name, program) {
-            Some(program) => self.upgrades.insert(process, program),
-            None => self.upgrades.remove(&process),
-        };
-        // Other roles may run other programs.
-        let mut description = Description {
-            servers: map.description.server_spec(&self.name),
-            only: BTreeMap::new(),
-            ..map.description.clone()
-        };
-        for (process, program) in &self.upgrades {
-            description.replace_program(process, program)?;
-        }
-        self.spec = description.servers;
-        container::apply_defaults(&mut self.spec, self.rootfs.as_ref());
-        Ok(())
     }
 }

@@ -1,7 +1,6 @@
 //! Applies a node's restart policy while the cluster starts.
 //!
-//! Only the startup loop holds this state. Once the cluster is ready, a server that exits is reported as a crash, and a
-//! server that a fault stopped stays down until the fault ends.
+//! Only the startup loop holds this state. Once the cluster is ready, `lifecycle::allowed_exits` applies the policy.
 
 use std::time::Duration;
 

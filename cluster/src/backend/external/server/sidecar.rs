@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use paxosctl_engine::fault::partition::PARTITION;
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::system::{ReadinessProbe, SidecarLifetime};
+use paxosctl_engine::system::{ReadinessProbe, RestartPolicy, SidecarLifetime};
 use paxosctl_hosts::Network;
 
 use super::Server;
@@ -278,7 +278,8 @@ impl Sidecar {
     /// exit.
     fn step(&mut self, map: &NodeMap) -> Result<Option<UnexpectedExit>, StartError> {
         if let Some(ended) = self.server.pump(map).pop() {
-            if ended.status.is_success() {
+            let is_always = self.server.spec.options.restart_policy == Some(RestartPolicy::Always);
+            if ended.status.is_success() && !(is_always && map.has_had_fault) {
                 let done = map.dir(&self.server.name).join(DONE_FILE);
                 self.state = SidecarState::Done;
                 return fs::write(&done, "")

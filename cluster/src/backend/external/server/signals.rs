@@ -7,10 +7,14 @@ use paxosctl_engine::system::StopSignal;
 use paxosctl_engine::under_test::ExpectedExit;
 
 use super::Server;
+use crate::clock::monotonic;
 
 impl Server {
     /// Signals all processes of the host, or the named one. Their exits are then expected.
     pub fn signal(&mut self, process: Option<&str>, signal: Signal) {
+        if signal == Signal::SIGKILL {
+            self.killed_at = Some(monotonic());
+        }
         let programs = self.programs.iter_mut();
         for running in programs.filter(|running| running.matches(process)) {
             // Any orderly exit is accepted: etcd dies from the signal, others exit with a code.

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use paxosctl_engine::plan::{Plan, TrafficAction};
-use paxosctl_engine::system::{Description, RequiredProgram};
+use paxosctl_engine::system::Description;
 use paxosctl_engine::workload::ModelExt;
 
 use super::ExternalBackend;
@@ -151,20 +151,14 @@ impl ExternalBackend {
         let size = description.check_size(plan.cluster.servers);
         size.map_err(|error| StartError::Description(error.to_string()))?;
         let mut missing = missing_programs(description);
-        missing.extend(
-            missing_replacements(plan)
-                .into_iter()
-                .map(|program| RequiredProgram {
-                    program,
-                    install: None,
-                }),
-        );
+        missing.extend(missing_replacements(plan));
         if !missing.is_empty() {
             return Err(StartError::Missing(missing));
         }
         let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
         crate::redact::register(description);
         let mut map = NodeMap::new(plan, description, &dir, seed);
+        map.check_secrets(plan).map_err(StartError::Description)?;
         map.images =
             image::get(plan, description).map_err(|failure| StartError::Image(failure.into()))?;
         if plan.cluster.servers > SMALL_CLUSTER {

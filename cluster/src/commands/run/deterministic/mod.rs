@@ -207,7 +207,7 @@ fn failure_in(dir: &RunDir, reason: &str) -> Failure {
 impl Job {
     pub fn new(run: &Run, stop_at: Option<Duration>) -> Result<Job, Failure> {
         let surroundings = Surroundings::new(run.plan, run.original);
-        if let Some(mut description) = run.plan.system.description().cloned() {
+        for mut description in run.plan.configurations() {
             // A replay may take its secrets from the files of another checkout.
             description.here = surroundings.real(&description.here);
             redact::register(&description);

@@ -91,7 +91,7 @@ impl Surroundings {
         let modes = self.inputs.modes.iter().filter_map(|(path, old)| {
             Some(self.real(path)).filter(|it| mode(it).is_some_and(|new| new != *old))
         });
-        let description = serde_json::to_string(&plan.system.description()).unwrap_or_default();
+        let description = serde_json::to_string(&plan.configurations()).unwrap_or_default();
         let variables = paxosctl_engine::passwords::references(&description)
             .filter(|it| !self.inputs.releases.contains_key(*it));
         [

@@ -1,0 +1,108 @@
+//! A server's grace period and restart policy hold for the whole run.
+
+use serde_json::Value as Json;
+
+use crate::harness::{Need, require};
+use crate::support::Workdir;
+
+/// Simulates a shell script as the server `worker`. The run passes if `check` does.
+fn simulate(script: &str, settings: &str, faults: &str, check: &str) -> Json {
+    require(&[Need::Hosts, Need::Program("busybox"), Need::Program("curl")]);
+    let workdir = Workdir::new();
+    workdir.write_file("worker.sh", script);
+    let plan = format!(
+        "version: 1
+system:
+  version: 1
+  name: jobs
+  roles:
+    queue: {{count: 1, start: busybox httpd -f -p 7000, ready: {{tcp: 7000}}, files: {{index.html: job}}}}
+    worker: {{count: 1, after: queue, start: 'sh {{here}}/worker.sh {{queue:7000}}', ready: {{prints: working}}, {settings}}}
+  load: curl -fs -o /dev/null {{queue:7000}}
+  checks: {{work: {{run: '{check}', in: s2, retry: false}}}}
+traffic: [{{at: 0s, for: 8s, load: {{clients: 1, rate: 1/s}}}}]
+faults: [{faults}]
+settle: 5s
+"
+    );
+    workdir.write_file("plan.yaml", &plan);
+    workdir.simulate("plan.yaml --seed 1").json()
+}
+
+fn violations(result: &Json) -> Vec<&str> {
+    let checks = result["checks"].as_array().expect("checks").iter();
+    let violated = checks.filter(|check| check["outcome"] == "violated");
+    Vec::from_iter(violated.filter_map(|check| check["property"].as_str()))
+}
+
+#[apply(slow!)]
+fn a_stop_lasts_for_the_grace_period_and_a_kill_is_reported() {
+    let script =
+        "trap 'sleep 12; touch $HOME/drained; kill $!; exit' TERM; echo working; sleep 99 & wait";
+    let run = |settings: &str| {
+        let settings = format!("stop: SIGTERM, {settings}");
+        let check = "test -e /run/s2/drained";
+        simulate(script, &settings, "{at: 1s, restart: worker}", check)
+    };
+    let patient = run("stop_grace_period: 30s");
+    assert_eq!(patient["verdict"], "pass", "{patient}");
+    assert!(!patient.to_string().contains("was killed"), "{patient}");
+    for (settings, period) in [("", "10.00 s"), ("stop_grace_period: 2s", "2.00 s")] {
+        let result = run(settings);
+        assert_eq!(violations(&result), ["work"], "{result}");
+        let effect = format!("s2 terminated: killed after the grace period of {period}");
+        assert!(result["faults"].to_string().contains(&effect), "{result}");
+        let note = format!("s2 was still running {period} after it was asked to stop");
+        assert!(result["notes"].to_string().contains(&note), "{result}");
+    }
+}
+
+/// A worker that ends in this way when it cannot reach the queue.
+fn worker(ending: &str) -> String {
+    format!("echo working; while curl -fs -o /dev/null $1; do sleep 0.5; done; {ending}")
+}
+
+const OUTAGE: &str = "{at: 2s, kill: queue, restart_after: 3s}";
+
+#[apply(slow!)]
+fn a_restart_policy_covers_orderly_exits_after_a_fault() {
+    for (policy, ending, is_covered) in [
+        ("always", "exit 0", true),
+        ("on-failure", "exit 1", true),
+        ("on-failure", "exit 0", false),
+        ("on-failure:1", "exit 1", false),
+        ("no", "exit 1", false),
+        ("always", "kill -ABRT $$", false),
+    ] {
+        let settings = format!("restart_policy: '{policy}'");
+        let result = simulate(&worker(ending), &settings, OUTAGE, "true");
+        if is_covered {
+            assert_eq!(result["verdict"], "pass", "{result}");
+            let note = "exits that its restart policy covers";
+            assert!(result["notes"].to_string().contains(note), "{result}");
+        } else {
+            let first = violations(&result).first().copied();
+            assert_eq!(first, Some("nodes-alive"), "{policy}, {ending}: {result}");
+        }
+    }
+}
+
+#[apply(slow!)]
+fn a_restart_policy_covers_no_exit_before_a_fault_or_long_after_it() {
+    let (early, always) = ("echo working; sleep 1", "restart_policy: always");
+    let result = simulate(early, always, OUTAGE, "true");
+    assert_eq!(
+        violations(&result).first(),
+        Some(&"nodes-alive"),
+        "{result}"
+    );
+
+    let looping = format!(
+        "[ -e lost ] && {{ echo working; sleep 1; exit; }}; {}",
+        worker("touch lost")
+    );
+    let result = simulate(&looping, always, OUTAGE, "true");
+    assert_eq!(violations(&result), ["settled"], "{result}");
+    let evidence = "the restart policy allows that only within 5.00 s";
+    assert!(result.to_string().contains(evidence), "{result}");
+}
