@@ -166,12 +166,8 @@ pub fn mask_except(text: &str, markers: &[&str]) -> String {
 
 /// The text of a plan, for display. It contains no value of a reference.
 pub fn mask_plan(plan: &Plan) -> String {
-    let mut literals = Passwords::new();
     warn_about_literals(plan);
-    for description in plan.configurations() {
-        literals.add(&description, &|_| None);
-    }
-    literals.mask(&plan.source)
+    plan.literal_passwords().mask(&plan.source)
 }
 
 #[cfg(test)]

@@ -72,7 +72,7 @@ fn the_restart_command_upgrades_a_running_cluster() {
     assert_eq!(fixture.exec_in("s1", state), "1 a,b s1 21");
 
     let exported = fixture.run_ok("plan export");
-    let env = r#"1.tar", env: {"MODE":"a,b","PEER":"{name}"}"#;
+    let env = r#"1.tar", env: {"MODE": "a,b", "PEER": "{name}"}"#;
     assert!(exported.contains(env), "{exported}");
 }
 

@@ -89,8 +89,8 @@ fn the_secrets_of_a_restart_are_required_and_masked() {
     let masked = |text: &str| "*".repeat(text.len());
     let expected = format!("v1 plain {} {}", masked(secret), masked(literal));
     assert_eq!(starts(&workdir), ["v1 plain", &expected]);
-    let records =
-        ["history.jsonl", "report.html"].map(|file| read(&workdir, &format!("run/{file}")));
+    let records = ["history.jsonl", "result.json", "report.html"]
+        .map(|file| read(&workdir, &format!("run/{file}")));
     for text in records.iter().chain([&output.stdout, &output.stderr]) {
         assert!(!text.contains(secret) && !text.contains(literal), "{text}");
     }
@@ -133,6 +133,7 @@ fn a_written_plan_keeps_its_upgrades() {
 system: {{{system}, {previous}}}
 cluster: {{servers: 3}}
 release: previous
+traffic: [{{at: 0s, for: 2s, load: {{clients: 1}}}}]
 faults: [{{at: 1s, restart: {{node: s1, image: ./3.tar, env: {{A: 'x=y, z', B: '{{s2.ip}}', C: ''}}}}}}]"
         );
         let parse = |path: &str, text: &str| {

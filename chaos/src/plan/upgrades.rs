@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Plan;
 use crate::fault::{FaultEffect, Upgrade};
+use crate::passwords::Passwords;
 use crate::system::Description;
 
 impl Plan {
@@ -57,5 +58,14 @@ impl Plan {
         let variables = variables.iter().filter(|env| !env.is_empty());
         let variants = variables.map(|env| description.with_variables(env));
         variants.chain([description.clone()]).collect()
+    }
+
+    /// The passwords that the plan and its description contain in clear text.
+    pub fn literal_passwords(&self) -> Passwords {
+        let mut passwords = Passwords::new();
+        for description in self.configurations() {
+            passwords.add(&description, &|_| None);
+        }
+        passwords
     }
 }

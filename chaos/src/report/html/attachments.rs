@@ -9,11 +9,7 @@ use crate::plan::Plan;
 /// The source text of a plan, with the passwords of the run saved in `dir` masked.
 pub fn masked_plan(dir: &Path, plan: &Path) -> Option<String> {
     let resolved = fs::read(dir.join("plan.json")).unwrap_or_default();
-    let mut passwords = Passwords::new();
-    if let Ok(Plan { system, .. }) = Plan::from_json(&resolved)
-        && let Some(description) = system.description()
-    {
-        passwords.add(description, &|_| None);
-    }
+    let passwords =
+        Plan::from_json(&resolved).map_or(Passwords::new(), |plan| plan.literal_passwords());
     Some(passwords.mask(&fs::read_to_string(plan).ok()?))
 }

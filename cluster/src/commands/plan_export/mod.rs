@@ -11,9 +11,7 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use names::ServerRenames;
-use paxosctl_engine::passwords::Passwords;
-use paxosctl_engine::plan::{self, shell_path};
-use paxosctl_engine::system::Description;
+use paxosctl_engine::plan::{self, Plan, shell_path};
 use paxosctl_judge::OrderBy;
 
 use crate::exit::{Exit, Failure};
@@ -48,27 +46,23 @@ pub fn export(
         Some(_) => chat::Transcript::default(),
     };
     // Parse the result, so that an invalid plan is never emitted.
-    let text = text::plan(&header, &records, &faults, &names, &chat.messages)
-        .and_then(|text| plan::parse(Path::new("exported.yaml"), &text).map(|_| text))
+    let exported = text::plan(&header, &records, &faults, &names, &chat.messages)
+        .and_then(|text| plan::parse(Path::new("exported.yaml"), &text))
         .map_err(|errors| {
             Failure::Cluster(format!(
                 "the recorded commands do not form a valid plan:\n{errors}"
             ))
         })?;
-    let description = header
-        .subject
-        .as_ref()
-        .and_then(|it| it.system.description());
-    let secrets = description.and_then(secrets);
+    let (text, secrets) = (&exported.source, secrets(&exported));
     let mut is_private = false;
     match output {
-        None => print(&text)?,
+        None => print(text)?,
         Some(path) => {
             paxosctl_engine::input_files::record(&clusters.cluster_dir(&name));
             check_output(path)?;
             let written = match secrets {
-                Some(_) => write_private(path, &text),
-                None => fs::write(path, &text).map(|()| false),
+                Some(_) => write_private(path, text),
+                None => fs::write(path, text).map(|()| false),
             };
             is_private = written.map_err(|error| Failure::file("write", path, error))?;
             note(&format!(
@@ -100,15 +94,14 @@ pub fn export(
     Ok(Exit::Success)
 }
 
-/// Names the confidential values that a plan with this description inlined may contain.
-fn secrets(system: &Description) -> Option<&'static str> {
+/// Names the confidential values that an exported plan may contain.
+fn secrets(plan: &Plan) -> Option<&'static str> {
+    let system = plan.system.description()?;
     if system.server_specs().any(|it| it.options.service.is_some()) {
         return Some("the Compose services' literal variables and secrets");
     }
-    let mut passwords = Passwords::new();
     // A `{secret:NAME}` is exported unresolved.
-    passwords.add(system, &|_| None);
-    passwords.max_len().map(|_| "passwords")
+    plan.literal_passwords().max_len().map(|_| "passwords")
 }
 
 /// Writes a file that only its owner may read, even if it exists. Returns false for a device or a pipe, whose mode is
