@@ -88,6 +88,19 @@ fn a_restart_policy_covers_orderly_exits_after_a_fault() {
 }
 
 #[apply(slow!)]
+fn a_restart_policy_does_not_pass_what_may_be_an_uncaught_exception() {
+    let traceback = r#"Traceback (most recent call last):\n  File "jobs.py", line 9, in <module>\nOSError: no queue"#;
+    let script = worker(&format!(r"printf '{traceback}\ngiving up\n'; exit 1"));
+    let result = simulate(&script, "restart_policy: always", OUTAGE, "true");
+    assert_eq!(result["verdict"], "inconclusive", "{result}");
+    assert!(result.to_string().contains("unclear-exit"), "{result}");
+
+    let settings = "restart_policy: always, may_exit: giving up";
+    let result = simulate(&script, settings, OUTAGE, "true");
+    assert_eq!(result["verdict"], "pass", "{result}");
+}
+
+#[apply(slow!)]
 fn a_restart_policy_covers_no_exit_before_a_fault_or_long_after_it() {
     let (early, always) = ("echo working; sleep 1", "restart_policy: always");
     let result = simulate(early, always, OUTAGE, "true");

@@ -81,6 +81,14 @@ pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
             findings.undecided(ReasonCode::UnclearExit, format!("{} failed soon after a Python traceback; if it handled that exception, set `may_abort: true` in `{}`", sanitize(&removal.server), sanitize(action)));
         }
     }
+    let mut restarted = base.circumstances.allowed_exits.iter();
+    if let Some(exit) = restarted.find(|exit| exit.is_unclear) {
+        let evidence = format!(
+            "{} failed soon after a Python traceback, and its policy restarted it; if it handled that exception, quote its last message in `may_exit`",
+            sanitize(&exit.node)
+        );
+        findings.undecided(ReasonCode::UnclearExit, evidence);
+    }
     findings.count_as(None, "process", "exited unexpectedly");
     let summary = count(processes as u64, "process");
     findings.finish(processes as u64, summary)

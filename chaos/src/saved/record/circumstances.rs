@@ -181,6 +181,9 @@ pub struct AllowedExit {
     /// Whether only the restart policy allows the exit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_by_policy: bool,
+    /// Whether the output leaves open that the process died of an uncaught exception, which no policy allows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unclear: bool,
 }
 
 /// A node was killed because it still ran at the end of its grace period.

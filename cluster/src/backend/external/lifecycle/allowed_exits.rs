@@ -70,13 +70,11 @@ impl AllowedExits {
         let is_absent = nodes.is_absent(&nodes.server(index).name);
         let attempts = self.attempts.get(&exit.node).copied().unwrap_or(0);
         let policy = nodes.server(index).spec.options.restart_policy;
+        let crash = exit.status.crash(&exit.last_lines);
         let is_by_policy = !exit.is_announced
             && nodes.map().has_had_fault
             && policy.is_some_and(|policy| policy.allows(!exit.status.is_success(), attempts))
-            && matches!(
-                exit.status.crash(&exit.last_lines),
-                None | Some(Crash::Unclear)
-            );
+            && matches!(crash, None | Some(Crash::Unclear));
         let server = nodes.server_mut(index);
         if !(exit.is_announced || is_by_policy)
             || journal.began_at().is_none()
@@ -102,6 +100,7 @@ impl AllowedExits {
             node: node.clone(),
             status: status.clone(),
             is_by_policy,
+            is_unclear: is_by_policy && crash.is_some(),
         });
         self.cancel(&node);
         self.attempts.insert(node.clone(), attempts + 1);
