@@ -12,6 +12,7 @@ use crate::plan::Plan;
 use crate::run::{self, Progress, RunOutcome};
 use crate::saved::history::{HistoryWriter, Line, Phase, micros};
 use crate::saved::record::{AssertionStatus, Fact, FailureKind, Record};
+use crate::system::CommandRole;
 use crate::under_test::Backend;
 
 /// The time in which the consequences of an exit or a failed assertion are still recorded.
@@ -27,11 +28,13 @@ struct Monitor {
     now: Duration,
     check_at: Option<Duration>,
     end_at: Option<Duration>,
+    /// Whether a long load has failed. A later failure of a check then needs the whole run, and perhaps a control.
+    has_load_failed: bool,
     lines: Vec<Line>,
 }
 
 impl Monitor {
-    fn observe(&mut self, line: &Line) {
+    fn observe(&mut self, line: &Line, plan: &Plan) {
         let violated_us = match line {
             Line::Died { at_us, .. } => Some(*at_us),
             Line::Record(Record {
@@ -41,7 +44,12 @@ impl Monitor {
             Line::Record(Record {
                 at_us,
                 fact: Fact::CommandFailure(failure),
-            }) if failure.kind == FailureKind::Violation => Some(*at_us),
+            }) => {
+                let commands = plan.system.description().map(|system| &system.commands);
+                let role = commands.and_then(|commands| commands.role_of(&failure.name));
+                self.has_load_failed |= role == Some(CommandRole::LongLoad);
+                (failure.kind == FailureKind::Violation && !self.has_load_failed).then_some(*at_us)
+            }
             Line::Phase {
                 at_us,
                 phase: Phase::Heal,
@@ -127,7 +135,7 @@ pub fn run(
             failed_fast = !stop() && is_over();
             circumstances.failed_fast = failed_fast;
         }
-        monitor.borrow_mut().observe(&line);
+        monitor.borrow_mut().observe(&line, plan);
         sink(line);
     };
     let mut progress = |event: Progress| {

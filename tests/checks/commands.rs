@@ -6,10 +6,10 @@ use crate::harness::{Need, require};
 use crate::support::images::{Layer, TestImage};
 use crate::support::{Output, Workdir, assert_no_processes};
 
-const DURABLE: &str = "--appendonly yes --appendfsync always";
+pub(super) const DURABLE: &str = "--appendonly yes --appendfsync always";
 /// A kill then loses the counter.
-const VOLATILE: &str = "--appendonly no";
-const KILL: &str = "faults: [{at: 1s, kill: s1, restart_after: 300ms}]";
+pub(super) const VOLATILE: &str = "--appendonly no";
+pub(super) const KILL: &str = "faults: [{at: 1s, kill: s1, restart_after: 300ms}]";
 
 const DENSE: &str = "traffic: [{at: 0s, for: 2s, load: {clients: 2, rate: 60/s}}]";
 
@@ -21,10 +21,10 @@ echo '<testsuite><testcase name="fine"/><testcase name="test_count"><failure/></
 echo "the counter is only $n"
 exit 1
 "#;
-const LOAD: &str = "load: {run: ./increment, env: {HOST: '{s1.ip}'}}";
-const CHECK: &str = "checks: {counted: {run: ./counted, env: {HOST: '{s1.ip}'}}}";
+pub(super) const LOAD: &str = "load: {run: ./increment, env: {HOST: '{s1.ip}'}}";
+pub(super) const CHECK: &str = "checks: {counted: {run: ./counted, env: {HOST: '{s1.ip}'}}}";
 
-fn fixture() -> Workdir {
+pub(super) fn fixture() -> Workdir {
     let programs = ["redis-server", "redis-cli"].map(Need::Program);
     require(&[Need::Hosts]);
     require(&programs);
@@ -35,13 +35,13 @@ fn fixture() -> Workdir {
 }
 
 /// Runs two seconds of load against a server with these options. `keys` go into the description, and `rest` into the plan.
-fn run(workdir: &Workdir, options: &str, keys: &[&str], rest: &str) -> Output {
+pub(super) fn run(workdir: &Workdir, options: &str, keys: &[&str], rest: &str) -> Output {
     let start = format!("redis-server --protected-mode no --save '' {options}");
     let servers = format!("servers: {{count: 1, start: \"{start}\", ready: {{tcp: 6379}}}}");
     run_description(workdir, &format!("{servers}\n{}", keys.join("\n")), rest)
 }
 
-fn run_description(workdir: &Workdir, description: &str, rest: &str) -> Output {
+pub(super) fn run_description(workdir: &Workdir, description: &str, rest: &str) -> Output {
     workdir.write_file("app.yaml", &format!("version: 1\n{description}\n"));
     let usual = "traffic: [{at: 0s, for: 2s, load: {clients: 2, rate: 10/s}}]";
     let traffic = if rest.contains("traffic:") { "" } else { usual };
@@ -52,7 +52,7 @@ fn run_description(workdir: &Workdir, description: &str, rest: &str) -> Output {
 
 /// The check with this name in a run's result.
 #[track_caller]
-fn check(output: &Output, name: &str) -> Value {
+pub(super) fn check(output: &Output, name: &str) -> Value {
     let result = output.json();
     let mut checks = result["checks"].as_array().expect("checks").iter();
     let found = checks.find(|check| check["property"] == name);
@@ -60,7 +60,7 @@ fn check(output: &Output, name: &str) -> Value {
 }
 
 #[track_caller]
-fn assert_inconclusive(output: &Output, text: &str) {
+pub(super) fn assert_inconclusive(output: &Output, text: &str) {
     output.expect_code(4);
     assert!(output.stdout.contains(text), "{}", output.stdout);
 }
@@ -206,7 +206,7 @@ fn no_run_passes_vacuously() {
 
 const TEMPLATES: &str = "templates: {from: ./templates, env: {HOST: '{s1.ip}'}}";
 
-fn write_template(workdir: &Workdir, commands: &[(&str, &str)]) {
+pub(super) fn write_template(workdir: &Workdir, commands: &[(&str, &str)]) {
     for (name, line) in commands {
         let script = format!("#!/bin/sh\n{line}\n");
         workdir.write_script(&format!("templates/basic/{name}"), &script);
@@ -283,14 +283,6 @@ fn a_template_passes_only_on_evidence_from_after_the_faults() {
         write_template(&workdir, commands);
         run_description(&workdir, "templates: ./templates", faults)
     };
-    let once = ("singleton_driver_once", "mkdir db && sleep 5");
-    let (finally, eventually) = (("finally_no", "false"), ("eventually_yes", "true"));
-    run_alone(&[once, finally, eventually], KILL).expect_code(0);
-    let brief = ("parallel_driver_brief", "sleep 0.5");
-    assert_inconclusive(&run_alone(&[brief, finally], KILL), "ended a driver");
-    let endless = ("parallel_driver_endless", "sleep 999");
-    let output = run_alone(&[endless, finally, eventually], "");
-    assert_inconclusive(&output, "did not end");
     let output = run_alone(&[("singleton_driver_early", "true")], KILL);
     assert_inconclusive(&output, "before the last heal");
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{InjectionId, Progress, Run, RunAbort, SHORT_TICK, Task, TimeLimit};
+use crate::fault::FaultEffect;
 use crate::under_test::CommandStage;
 
 /// A stage that takes this long is reported.
@@ -43,6 +44,40 @@ impl Run<'_> {
                 (self.progress)(Progress::Logged { at: now, line });
             }
             self.wait(now + SHORT_TICK)?;
+        }
+    }
+
+    /// Runs the final checks, and again after the restart of a long load.
+    pub(super) fn run_check_commands(&mut self) -> Result<(), RunAbort> {
+        use CommandStage::{Checks, Restart, SecondChecks, SecondStop};
+        let mut stages = [Checks, Restart, SecondStop, SecondChecks].into_iter();
+        stages.try_for_each(|stage| self.advance_commands(stage))
+    }
+
+    /// Tells the commands whether faults are yet to begin, since a long load is not restarted during the last.
+    pub(super) fn announce_injections(&mut self) {
+        let description = self.plan.system.description();
+        if description.is_none_or(|description| description.commands.is_empty()) {
+            return;
+        }
+        let active = self.faults.active();
+        let fault = |injection: &InjectionId| &self.plan.faults[injection.fault];
+        // A `restart` of the nodes that another fault holds down is that fault's heal.
+        let is_heal = |injection: &InjectionId| {
+            let spec = &fault(injection).spec;
+            spec.effect() == FaultEffect::Restart
+                && active.iter().any(|own| fault(own).spec.on == spec.on)
+        };
+        let rearms = |own: &InjectionId| fault(own).rearms() && own.number < fault(own).times;
+        let are_pending = !self.waiting.is_empty()
+            || active.iter().any(rearms)
+            || (self
+                .steps
+                .tasks()
+                .chain(self.queue.keys().map(|(_, task)| *task)))
+            .any(|task| matches!(task, Task::Inject(injection) if !is_heal(&injection)));
+        if let Some(clients) = self.backend.clients() {
+            clients.expect_injections(are_pending);
         }
     }
 

@@ -299,7 +299,7 @@ impl Run<'_> {
         self.digests = self.compare_final_digests(limit, undrained)?;
         self.final_polls(limit)?;
         self.retry_services(limit)?;
-        self.advance_commands(CommandStage::Checks)?;
+        self.run_check_commands()?;
         self.watch_exits(limit)?;
         self.test_growth()
     }

@@ -62,6 +62,7 @@ impl Run<'_> {
                 self.cancel_injections();
             }
             self.enqueue_triggered(timeline.ends_at);
+            self.announce_injections();
             if !self.dispatch()? {
                 if now >= timeline.ends_at && self.is_final_heal_due() {
                     self.abandon_untriggered();

@@ -37,6 +37,10 @@ pub enum CommandStage {
     /// The load's processes end.
     Stop,
     Checks,
+    /// The long loads that ended during the last fault run again. Without any, this stage and the later ones are empty.
+    Restart,
+    SecondStop,
+    SecondChecks,
 }
 
 pub trait ClientBackend {
@@ -48,6 +52,9 @@ pub trait ClientBackend {
 
     /// Begins or continues a stage of the closing phase. `is_late` says whether its time limit has passed.
     fn poll_closing(&mut self, stage: ClosingStage, is_late: bool) -> StageStatus;
+
+    /// Tells the description's commands whether the plan has faults that are yet to begin.
+    fn expect_injections(&mut self, _are_pending: bool) {}
 
     /// Advances a stage of the description's commands, and returns what it still waits for. `is_late` says whether its time limit has passed.
     fn poll_test_commands(&mut self, _stage: CommandStage, _is_late: bool) -> Option<String> {

@@ -42,6 +42,7 @@ pub use rootfs::{Access, Mount, RootFs};
 pub use sandbox::enter::{enter, enter_image};
 pub use sandbox::filesystem::short_dir;
 pub use sandbox::host::{Host, Program};
+pub use sandbox::overlay::Overlay;
 pub use sandbox::uid_map::remove_all;
 pub use spec::HostSpec;
 pub use tmpfs::Tmpfs;

@@ -11,6 +11,7 @@ use super::disk::Disk;
 use super::error::HostError;
 use super::rootfs::{Access, RootFs};
 use crate::sandbox::init_protocol::Setup;
+use crate::sandbox::overlay::Overlay;
 
 /// The specification of a host.
 #[derive(Debug, Clone)]
@@ -39,6 +40,8 @@ pub struct HostSpec {
     pub writable: Vec<PathBuf>,
     /// Files and directories that must be visible even if they are below `/tmp`, which is private to each host.
     pub seen: Vec<PathBuf>,
+    /// Directories that its programs may write without changing them on the machine.
+    pub overlays: Vec<Overlay>,
 }
 
 impl HostSpec {
@@ -56,6 +59,7 @@ impl HostSpec {
             dirs: Vec::new(),
             writable: Vec::new(),
             seen: Vec::new(),
+            overlays: Vec::new(),
         }
     }
 }
@@ -86,6 +90,17 @@ impl Setup {
         // If the working directory is below /tmp, plans may name programs and files in it.
         let mut seen: Vec<PathBuf> = std::env::current_dir().into_iter().collect();
         seen.extend(spec.seen.iter().cloned());
+        let mut overlays = Vec::new();
+        for overlay in &spec.overlays {
+            let mut overlay = overlay.prepare().map_err(|error| {
+                HostError::Other(format!("cannot use {}: {error}", overlay.dir.display()))
+            })?;
+            // The kernel limits the depth of stacked overlays.
+            (overlay.excluded).extend(image.iter().map(|image| image.lower.clone()));
+            writable.push(overlay.layer.clone());
+            seen.push(overlay.dir.clone());
+            overlays.push(overlay);
+        }
         if let Some(image) = &image {
             writable.push(image.layer.clone());
             seen.push(image.lower.clone());
@@ -109,6 +124,7 @@ impl Setup {
                 .collect(),
             writable: (writable.iter().map(|dir| canonical(dir))).collect::<Result<_, _>>()?,
             seen: seen.into_iter().map(OsString::from).collect(),
+            overlays,
             image,
         })
     }

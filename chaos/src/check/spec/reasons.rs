@@ -73,6 +73,8 @@ reasons! {
         "Forbid a function only with `--sim`, and a file operation only on a breakable disk. Lower the log level if a log was truncated.";
     FewSamples "few-samples" Possible "A server's resources were not measured for long enough to judge their growth."
         "Let every server run for a second beyond `warm_up` without a restart. Its processes and its directory must be readable.";
+    LoadNotRepeatable "load-not-repeatable" Excluded "A long load was restarted, which destroyed what a check needs or may explain its failure."
+        "Make the load repeatable: append to its files as it goes, use new keys in each instance, and reset nothing at its start.";
     LoadIneffective "load-ineffective" Possible "A load command did not succeed, or did not reach the system."
         "Fix the quoted error. Give a command that keeps running `long: true`, one with a duration `{seconds}`, and a slow one a longer `timeout`.";
     CommandUndecided "command-undecided" Possible "A check command was cut short, exited with a code that `violates` does not list, or was not run."

@@ -4,6 +4,7 @@ use paxosctl_text::{count, message, sanitize, time, timestamp, truncate};
 
 use super::context::Context;
 use super::error_rate::MAX_CHARS;
+use super::load_restarts;
 use crate::check::{EvidenceGap, Findings, Relevance, TimedFindings, traffic};
 use crate::saved::history::{HistoryEnding, micros};
 use crate::saved::record::{CommandFailure, CommandSummary, CommandTally, Fact, FailureKind};
@@ -14,7 +15,7 @@ use crate::workload::ModelExt;
 /// A load command that has succeeded this often can be repeated. One success may have used up its input.
 const MIN_REPEATS: u64 = 2;
 
-fn summary<'a>(context: &'a Context) -> Option<&'a CommandSummary> {
+pub(super) fn summary<'a>(context: &'a Context) -> Option<&'a CommandSummary> {
     context.circumstances.commands.as_deref()
 }
 
@@ -36,7 +37,7 @@ fn describe_cause(failure: &CommandFailure) -> String {
     message(&format!("{}: {}", failure.status, lines.join(" | ")))
 }
 
-fn last_error(tally: &CommandTally) -> String {
+pub(super) fn last_error(tally: &CommandTally) -> String {
     let failure = tally.last_failure.as_ref();
     failure.map_or(String::new(), |last| format!(" ({})", describe(last)))
 }
@@ -50,7 +51,12 @@ pub(super) fn are_operations_complete(context: &Context) -> bool {
 /// One check for each command whose exit code is a verdict.
 pub(super) fn checks(context: &Context) -> Vec<CheckResult> {
     let judged = tallies(context).filter(|tally| tally.role.is_judged());
-    judged.map(|tally| check(context, tally)).collect()
+    Vec::from_iter(
+        judged.map(|tally| match load_restarts::check(context, tally) {
+            Some(check) => named(check, &sanitize(&tally.name)),
+            None => check(context, tally),
+        }),
+    )
 }
 
 fn check(context: &Context, tally: &CommandTally) -> CheckResult {
@@ -103,15 +109,6 @@ fn check(context: &Context, tally: &CommandTally) -> CheckResult {
             let text = "it was not run after the faults, because the load had not succeeded";
             findings.undecided(ReasonCode::LoadIneffective, text.to_owned());
         }
-    } else if let Some(cause) = omission(context, tally).filter(|_| is_complete) {
-        if summary(context).is_some_and(|all| all.has_endless_driver) || !has_other_check(context) {
-            findings.undecided(
-                ReasonCode::CommandUndecided,
-                format!("it was not run, because {cause}"),
-            );
-        } else {
-            return named(findings.skipped(cause), &name);
-        }
     }
     let mut evidence = format!("exit 0 in {}", count(tally.successes, "execution"));
     if tally.failures > 0 {
@@ -133,25 +130,6 @@ fn named(mut check: CheckResult, name: &str) -> CheckResult {
     }
     name.clone_into(&mut check.property);
     check
-}
-
-/// The reason that a `finally_` command was not run, if a driver has ruled it out.
-fn omission(context: &Context, tally: &CommandTally) -> Option<&'static str> {
-    let summary = summary(context)?;
-    let cause = if summary.has_endless_driver {
-        "a driver did not end within `settle`"
-    } else {
-        "a fault or a timeout ended a driver"
-    };
-    (tally.role == CommandRole::Finally && summary.has_cut_driver).then_some(cause)
-}
-
-/// Whether a template has evidence besides its drivers' exit codes and its `finally_` commands.
-fn has_other_check(context: &Context) -> bool {
-    let is_check = |role: &CommandRole| role.is_judged() && !role.is_driver();
-    let mut records = context.history.records.iter();
-    tallies(context).any(|tally| is_check(&tally.role) && tally.successes > 0)
-        || records.any(|record| matches!(record.fact, Fact::Assertion(_)))
 }
 
 fn violation_message(tally: &CommandTally, failure: &CommandFailure) -> String {
@@ -241,9 +219,10 @@ fn shortfall(context: &Context, summary: &CommandSummary) -> Option<(ReasonCode,
             Some(last) if last.kind == FailureKind::NotStarted => {
                 return Some((ReasonCode::CommandNotStarted, not_started(last)));
             }
-            _ if tally.has_final_success => {}
+            _ if tally.has_final_success || load_restarts::is_excused(context, tally) => {}
             _ if tally.role == CommandRole::LongLoad => {
-                let text = format!("the load command {name} kept failing{}", last_error(tally));
+                let (error, advice) = (last_error(tally), load_restarts::advice(context));
+                let text = format!("the load command {name} kept failing{error}{advice}");
                 return Some((ReasonCode::LoadIneffective, text));
             }
             _ if has_stopped_working(tally) && summary.recovery_us.is_some() => {}
@@ -263,7 +242,8 @@ fn shortfall(context: &Context, summary: &CommandSummary) -> Option<(ReasonCode,
     if loads.is_empty() && !is_template {
         return None;
     }
-    let error = long.map_or(String::new(), |tally| last_error(tally));
+    let error =
+        long.map_or(String::new(), |tally| last_error(tally)) + &load_restarts::advice(context);
     if long.is_none() && !is_template {
         let text = "the load commands succeeded, but sent nothing to the system".to_owned();
         let is_idle = summary.is_traffic_observed && !summary.has_reached_system;
@@ -328,17 +308,20 @@ pub(super) fn notes(context: &Context) -> Vec<String> {
             .iter()
             .any(|last| last.kind == FailureKind::Undecided);
         let has_failed = (tally.last_failure.iter()).any(|last| last.kind == FailureKind::Failed);
-        match omission(context, tally) {
-            _ if tally.role == CommandRole::LongLoad && has_failed && tally.successes == 0 => {
-                Some(format!(
-                    "the long load {name} failed{}, which decides nothing",
-                    last_error(tally)
-                ))
-            }
-            Some(cause) => Some(format!("{name} was not run, because {cause}")),
-            None => (template_ran && is_cut && tally.successes == 0)
-                .then(|| format!("{name} decided nothing{}", last_error(tally))),
+        // After a restart, the note on that explains the failure.
+        let is_restarted = summary(context).is_some_and(|all| all.restarts.is_some());
+        if tally.role == CommandRole::LongLoad
+            && has_failed
+            && tally.successes == 0
+            && !is_restarted
+        {
+            let error = last_error(tally);
+            return Some(format!(
+                "the long load {name} failed{error}, which decides nothing"
+            ));
         }
+        (template_ran && is_cut && tally.successes == 0)
+            .then(|| format!("{name} decided nothing{}", last_error(tally)))
     });
     let reports = summary(context)
         .into_iter()
@@ -350,6 +333,7 @@ pub(super) fn notes(context: &Context) -> Vec<String> {
     });
     template
         .into_iter()
+        .chain(load_restarts::note(context))
         .chain(retried)
         .chain(silent)
         .chain(unreadable)

@@ -25,6 +25,7 @@ mod idle_keys;
 mod ignored_keys;
 mod imported;
 mod joins;
+mod load_restarts;
 mod loss;
 mod omitted_faults;
 mod outage_scopes;

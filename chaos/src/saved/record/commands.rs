@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::LoadRestarts;
 use crate::system::CommandRole;
 
 /// One execution of a command that did not succeed. Of those that repeat, only the first few are recorded.
@@ -51,9 +52,8 @@ pub struct CommandSummary {
     /// The first and the last time at which a node was seen to send data to the load. If the traffic is not observed, the period
     /// that the load's executions cover, except those that failed.
     pub answered_us: Option<(u64, u64)>,
-    /// Whether a template's driver did not end by itself, which rules out the `finally_` commands, and whether it still ran at the end.
-    pub has_cut_driver: bool,
-    pub has_endless_driver: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restarts: Option<LoadRestarts>,
     /// The period in which the load had to succeed again, if the plan left the system able to work.
     pub recovery_us: Option<(u64, u64)>,
     /// The injections that fell into a period without faults, which a command had requested: the fault's id, and the firing.

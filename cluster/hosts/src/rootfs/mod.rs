@@ -19,6 +19,7 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 
 use crate::error::HostError;
+use crate::sandbox::overlay::UPPER;
 use crate::sandbox::uid_map::SubIdRanges;
 use crate::unpacked::Image;
 pub use root::ROOTFS;
@@ -271,7 +272,7 @@ impl RootFs {
         let copy = self.layer.join(root::COPY);
         match copy.exists() {
             true => (copy, false),
-            false => (self.layer.join(root::UPPER), true),
+            false => (self.layer.join(UPPER), true),
         }
     }
 

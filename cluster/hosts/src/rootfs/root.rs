@@ -1,10 +1,9 @@
 //! Mounts an image's root file system in a host's init process, and moves programs into it with `chroot`.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, Permissions};
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::fd::AsRawFd;
-use std::os::unix::fs::{PermissionsExt, chown, lchown, symlink};
+use std::os::unix::fs::{chown, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use nix::libc;
@@ -19,9 +18,10 @@ use nix::unistd::{ForkResult, Gid, Uid, chroot, fork, pause, setgid, setgroups, 
 use super::files::{copy, copy_except, create_in, remove_if_exists, resolve_in};
 use super::users::User;
 use super::{Access, ImageRole, Mount, RootSetup, etc};
-use crate::disk::{copy_exactly, set_extra};
+use crate::disk::copy_exactly;
 use crate::error::{SetupFailure, SetupStep};
 use crate::sandbox::mounts::{bind, mount_tmpfs};
+use crate::sandbox::overlay::{UPPER, has_xattrs, mount_layer};
 use crate::sandbox::uid_map::{image_id_map, to_host_id};
 use crate::tracer::{ABI, fake_success};
 
@@ -35,8 +35,7 @@ const ENTRYPOINT_FDS: &str = "/run/.image/entrypoint-fds";
 const FAKES_SETUID: &str = "/run/.image/fakes-setuid";
 const PAM_SU_OVERRIDE: &str = "/run/.image/pam-su";
 
-/// In the layer: the upper directory of the overlay, or else a copy of the image.
-pub const UPPER: &str = "upper";
+/// In the layer: a copy of the image, where the kernel cannot mount an overlay.
 pub const COPY: &str = "copy";
 
 /// Antithesis's SDKs send their assertions to this library if it exists, and not to the file that we read.
@@ -209,33 +208,13 @@ fn populate_volume(
 /// Mounts an overlay on the image, or a full copy where the kernel cannot: before Linux 5.11, and on some file systems.
 /// Returns whether the layer is new.
 fn mount_overlay(root: &RootSetup) -> io::Result<bool> {
-    let [upper, work, whole] = [UPPER, "work", COPY].map(|name| root.layer.join(name));
+    let [upper, whole] = [UPPER, COPY].map(|name| root.layer.join(name));
     let is_new = !upper.exists();
     paxosctl_sim::guest::declare_layer(upper.as_os_str(), whole.as_os_str());
     fs::create_dir_all(ROOTFS)?;
     if !whole.exists() {
-        // `volatile` leaves a marker there that prevents remounting.
-        let _ = fs::remove_dir_all(&work);
         fs::create_dir_all(&upper)?;
-        fs::create_dir_all(&work)?;
-        // Pass descriptors, because a path may contain commas and colons.
-        let dirs = [
-            File::open(&root.lower)?,
-            File::open(&upper)?,
-            File::open(&work)?,
-        ];
-        let [lower, upper, work_dir] = dirs.each_ref().map(|dir| dir.as_raw_fd());
-        // Without `volatile`, a host's exit would wait for a sync of the machine's whole disk.
-        let options = format!(
-            "lowerdir=/proc/self/fd/{lower},upperdir=/proc/self/fd/{upper},workdir=/proc/self/fd/{work_dir},\
-             userxattr,volatile"
-        );
-        let (kind, flags) = (Some("overlay"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV);
-        // Probe for xattrs: without them the kernel still mounts the overlay, and fails later.
-        let mounted = set_extra(&work, "user.paxosctl".as_ref(), b"", 0)
-            .and_then(|()| mount(kind, ROOTFS, kind, flags, Some(&*options)));
-        make_removable(&work);
-        if mounted.is_ok() {
+        if has_xattrs(&root.layer) && mount_layer(&root.lower, &root.layer, Path::new(ROOTFS))? {
             return Ok(is_new);
         }
         let part = root.layer.join("part");
@@ -247,17 +226,6 @@ fn mount_overlay(root: &RootSetup) -> io::Result<bool> {
     let flags = MsFlags::MS_BIND;
     mount(Some(&whole), ROOTFS, None::<&str>, flags, None::<&str>)?;
     Ok(is_new)
-}
-
-/// Makes the directories that the kernel creates with mode 0 in an overlay's work directory accessible, so that a user
-/// can remove the layer.
-fn make_removable(dir: &Path) {
-    let _ = fs::set_permissions(dir, Permissions::from_mode(0o700));
-    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            make_removable(&entry.path());
-        }
-    }
 }
 
 /// Covers the image's `/proc/1/fd` with [`ENTRYPOINT_FDS`]. Scripts write to `/proc/1/fd/1` to reach the container's

@@ -115,6 +115,9 @@ pub(crate) fn make(
     make_etc_files(setup)?;
     make_boot_id()?;
     umask(before);
+    for (index, overlay) in setup.overlays.iter().enumerate() {
+        overlay.mount(index)?;
+    }
     Ok(hidden)
 }
 
@@ -196,18 +199,23 @@ pub(super) fn mount_fuse(dir: &Path, access: &str) -> Result<File, SetupFailure>
     Ok(fuse)
 }
 
-/// Makes every mount read-only except these. Otherwise root could write everywhere, and a system under test would work
-/// for one user but not for another.
-fn remount_read_only(writable: &[&Path]) -> Result<(), SetupFailure> {
+/// The mount points that this process sees, each with its options.
+pub(super) fn mount_table() -> Result<Vec<(PathBuf, Vec<u8>)>, SetupFailure> {
     const MOUNTS: &str = "/proc/self/mountinfo";
     let mounts =
         fs::read(MOUNTS).map_err(|error| SetupFailure::io(SetupStep::Mount, MOUNTS, &error))?;
-    for line in mounts.split(|&byte| byte == b'\n') {
+    let entries = mounts.split(|&byte| byte == b'\n').filter_map(|line| {
         let mut fields = line.split(|&byte| byte == b' ').skip(4);
-        let (Some(path), Some(options)) = (fields.next(), fields.next()) else {
-            continue;
-        };
-        let path = PathBuf::from(OsString::from_vec(unescape(path)));
+        let path = PathBuf::from(OsString::from_vec(unescape(fields.next()?)));
+        Some((path, fields.next()?.to_vec()))
+    });
+    Ok(entries.collect())
+}
+
+/// Makes every mount read-only except these. Otherwise root could write everywhere, and a system under test would work
+/// for one user but not for another.
+fn remount_read_only(writable: &[&Path]) -> Result<(), SetupFailure> {
+    for (path, options) in mount_table()? {
         let has = |option: &[u8]| options.split(|&byte| byte == b',').any(|one| one == option);
         if has(b"ro") || writable.iter().any(|dir| path.starts_with(dir)) {
             continue;

@@ -1,6 +1,7 @@
 //! The owner's handle to a host: starts it, runs programs in it, signals them and kills it.
 
 mod connect;
+mod programs;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

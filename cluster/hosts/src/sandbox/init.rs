@@ -28,7 +28,7 @@ use paxosctl_sim::lineage::{CRASH_SIGNALS, mark_program};
 use super::channel::{Channel, Received};
 use super::filesystem::{self, HiddenDirs, short_dir};
 use super::init_protocol::{ProgramExit, ProgramSpec, Reply, Request, Setup};
-use super::signal_tree::{processes, signal_each, stop_tree};
+use super::signal_tree::{processes, signal_each, stop_others, stop_tree};
 use crate::error::{SetupFailure, SetupStep};
 use crate::net::subnet::Subnet;
 use crate::net::tun;
@@ -263,6 +263,14 @@ impl Init<'_> {
                 let _ = kill(Pid::from_raw(pid), signal);
             }
             Request::KillTree { pid } => signal_each(stop_tree(pid), Signal::SIGKILL),
+            Request::InterruptTree { pid } => {
+                let tree = stop_tree(pid);
+                signal_each(tree.iter().copied(), Signal::SIGINT);
+                if !self.paused {
+                    signal_each(tree, Signal::SIGCONT);
+                }
+            }
+            Request::KillOthers { spared } => signal_each(stop_others(&spared), Signal::SIGKILL),
             Request::Pause => {
                 self.paused = true;
                 let _ = kill(ALL, Signal::SIGSTOP);

@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 use serde::{Deserialize, Serialize};
 
+use super::overlay::Overlay;
 use crate::error::SetupFailure;
 use crate::rootfs::{ImageRole, RootSetup};
 use crate::tracer::{ClockCoverage, ClockSet, ClockSetting};
@@ -29,6 +30,7 @@ pub(crate) struct Setup {
     pub writable: Vec<OsString>,
     /// Paths that must stay visible although they are below a private directory such as `/tmp`.
     pub seen: Vec<OsString>,
+    pub overlays: Vec<Overlay>,
     /// The root file system for programs that run in an image.
     pub image: Option<RootSetup>,
 }
@@ -63,6 +65,14 @@ pub(crate) enum Request {
     /// Kills a program by its PID inside the host, with all its processes.
     KillTree {
         pid: i32,
+    },
+    /// Sends SIGINT to a program by its PID inside the host, and to all its processes.
+    InterruptTree {
+        pid: i32,
+    },
+    /// Kills all processes except those of these programs, which may have exited.
+    KillOthers {
+        spared: Vec<i32>,
     },
     /// Stops all processes, and those that are started until [`Request::Resume`].
     Pause,

@@ -9,6 +9,7 @@ pub(crate) mod host;
 pub(crate) mod init;
 pub(crate) mod init_protocol;
 pub(crate) mod mounts;
+pub(crate) mod overlay;
 pub(crate) mod reexec;
 mod signal_tree;
 pub(crate) mod spawn_init;

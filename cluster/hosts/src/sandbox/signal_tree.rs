@@ -7,18 +7,32 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use paxosctl_sim::lineage;
 
-/// Stops a program's processes, and returns them. A stopped process neither forks nor orphans a child while the others are found.
+/// Stops a program's processes, and returns them.
 pub(super) fn stop_tree(root: i32) -> BTreeSet<i32> {
-    let (mut members, mut found) = (BTreeSet::new(), vec![root]);
-    while !found.is_empty() {
+    stop_all(vec![root], |pid, members| {
+        is_related(pid, members) || program_of(pid) == Some(root)
+    })
+}
+
+/// Stops the processes of all programs but `spared`, and returns them.
+pub(super) fn stop_others(spared: &[i32]) -> BTreeSet<i32> {
+    stop_all(Vec::new(), |pid, _| {
+        program_of(pid).is_none_or(|program| !spared.contains(&program))
+    })
+}
+
+/// Stops the processes in `found`, and all that belong with the members so far. A stopped process neither forks nor orphans a child
+/// while the others are found.
+fn stop_all(mut found: Vec<i32>, belongs: impl Fn(i32, &BTreeSet<i32>) -> bool) -> BTreeSet<i32> {
+    let mut members = BTreeSet::new();
+    loop {
         signal_each(found.iter().copied(), Signal::SIGSTOP);
         members.extend(found.drain(..));
-        let others = processes().filter(|pid| !members.contains(pid));
-        found.extend(
-            others.filter(|&pid| is_related(pid, &members) || program_of(pid) == Some(root)),
-        );
+        found.extend(processes().filter(|pid| !members.contains(pid) && belongs(*pid, &members)));
+        if found.is_empty() {
+            return members;
+        }
     }
-    members
 }
 
 pub(super) fn signal_each(pids: impl IntoIterator<Item = i32>, signal: Signal) {

@@ -177,6 +177,18 @@ impl OutputCapture {
         log: Arc<OutputLog>,
         wanted: Vec<String>,
     ) -> io::Result<(OutputCapture, OwnedFd)> {
+        Ok((OutputCapture::follow(pipe, log, wanted)?, end))
+    }
+
+    /// Like [`OutputCapture::start`], on the reading end of a channel that is in use. The copying lasts until all writers have closed it.
+    ///
+    /// # Errors
+    /// The thread cannot be created.
+    pub fn follow(
+        pipe: OwnedFd,
+        log: Arc<OutputLog>,
+        wanted: Vec<String>,
+    ) -> io::Result<OutputCapture> {
         fcntl(&pipe, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
         let longest = wanted.iter().map(String::len).max().unwrap_or(0);
         let wanted = wanted.iter().map(|text| without_escapes(text.as_bytes()));
@@ -193,7 +205,7 @@ impl OutputCapture {
         let ours = copier.clone();
         let work = move || while ours.wait_and_copy() {};
         thread::Builder::new().name("output".into()).spawn(work)?;
-        Ok((OutputCapture(copier), end))
+        Ok(OutputCapture(copier))
     }
 
     /// Time at which this watched text last appeared.

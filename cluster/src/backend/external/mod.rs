@@ -2,7 +2,8 @@
 //! that use JSON lines, and a switch between all of them.
 //!
 //! [`ExternalBackend`] only coordinates its components: `start` brings them up, `pump` advances them, `under_test` and `actions`
-//! route the run loop's requests to them, and `interactive` those of a supervisor. Each component has private fields, takes
+//! route the run loop's requests to them, and `interactive` those of a supervisor. `control_run` repeats a run without its faults.
+//! Each component has private fields, takes
 //! the others that it needs as arguments, and uses only those above it in this table.
 //!
 //! | module | owns |
@@ -23,6 +24,7 @@
 mod actions;
 mod client;
 mod commands;
+mod control_run;
 mod ending;
 mod error;
 mod faults;
@@ -66,6 +68,7 @@ pub(crate) use super::common::load::{count as count_loads, further_writes};
 pub(crate) use super::common::output_capture::last_lines as last_words;
 pub use super::common::programs::{find_program, missing_programs, search_path};
 pub(crate) use client::malformed_log;
+pub(crate) use control_run::add_control_run;
 pub use error::StartError;
 pub(crate) use monitors::file_operations;
 pub(crate) use node_map::{OWN_SERVER, PUBLISHED_BLOCK, fetch_images, is_layer};

@@ -277,6 +277,10 @@ impl ClientBackend for ExternalBackend {
         )
     }
 
+    fn expect_injections(&mut self, are_pending: bool) {
+        self.commands.expect_injections(are_pending);
+    }
+
     fn poll_test_commands(&mut self, stage: CommandStage, is_late: bool) -> Option<String> {
         let are_members_able =
             self.ending

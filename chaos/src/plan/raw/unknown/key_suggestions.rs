@@ -96,7 +96,10 @@ pub(in crate::plan) fn is_a_description(root: &YamlNode) -> bool {
     let looks_like = has_key(root, "servers", &["start", "ready", "image"])
         || has_key(root, "compose", &[])
         || (has_key(root, "roles", &[]) || has_key(root, "use", &[]))
-            && !has_key(root, "system", &[]);
+            && !has_key(root, "system", &[])
+        // Commands may be the whole system. In a plan, these keys are misplaced.
+        || (has_key(root, "templates", &[]) || has_key(root, "load", &[]))
+            && !(has_key(root, "system", &[]) || is_a_plan(root));
     looks_like && !has_key(root, "cluster", &[])
 }
 

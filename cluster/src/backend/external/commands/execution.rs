@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use paxosctl_engine::plan::CommandEvent;
 use paxosctl_engine::saved::history::micros;
-use paxosctl_engine::saved::record::{CommandFailure, Fact};
+use paxosctl_engine::saved::record::{CommandFailure, Fact, FailureKind, LoadInstance};
 use paxosctl_engine::system::{
     Command, CommandRole, SECONDS_PLACEHOLDER, SHARED_DIR, escape_braces,
 };
@@ -19,7 +19,7 @@ use super::Commands;
 use super::load::Turn;
 use crate::backend::external::error::StartError;
 use crate::backend::external::faults::Faults;
-use crate::backend::external::host::Exec;
+use crate::backend::external::host::{Exec, Transcript};
 use crate::backend::external::journal::Journal;
 use crate::backend::external::node_map::{NodeMap, ProcessShare, assertion_files};
 use crate::backend::external::nodes::Nodes;
@@ -48,6 +48,10 @@ pub(super) struct Attempt {
     pub is_last: bool,
     /// Whether it belongs to a round of final checks.
     pub is_final: bool,
+    /// The value of `{seconds}`. By default, it is the time until after the planned end.
+    pub seconds: Option<u64>,
+    /// In a control, the instance of a long load that it repeats.
+    pub replayed: Option<LoadInstance>,
 }
 
 #[derive(Debug)]
@@ -125,10 +129,12 @@ impl Commands {
     pub(super) fn launch(
         &mut self,
         entry: usize,
-        attempt: Attempt,
+        mut attempt: Attempt,
         nodes: &mut Nodes,
         journal: &mut Journal,
     ) {
+        attempt.seconds.get_or_insert(self.seconds_left(journal));
+        self.watch_reads(entry, &attempt, nodes);
         self.sample_answers_around(entry, nodes, journal);
         self.report_command(entry, false, journal);
         let began = monotonic();
@@ -150,9 +156,20 @@ impl Commands {
                     ending: Ending::NotStarted(error.to_string()),
                     output: String::new(),
                 };
-                self.end_execution(&ended, nodes, journal);
+                let transcript = self.transcript(&ended.attempt);
+                self.end_execution(&ended, transcript, nodes, journal);
             }
         }
+    }
+
+    fn seconds_left(&self, journal: &Journal) -> u64 {
+        let left = self.planned_end.saturating_sub(journal.now()) + OVERTIME;
+        left.as_secs_f64().round() as u64
+    }
+
+    /// Of the many repetitions of a load, only the failures are of interest.
+    fn transcript(&self, attempt: &Attempt) -> Option<Transcript> {
+        Some(Transcript::new(self.log.clone()?, attempt.turn.is_some()))
     }
 
     /// Marks the executions whose node has a failing disk now. A program may give up after an I/O error.
@@ -181,7 +198,7 @@ impl Commands {
     ) -> Result<Exec, StartError> {
         let (servers, map) = nodes.all_with_map();
         let invocation = self.invocation(entry, attempt, map, journal)?;
-        let place = &self.entries[entry].place;
+        let (place, transcript) = (&self.entries[entry].place, self.transcript(attempt));
         let key = (place.host.clone(), place.is_in_image);
         let sdk_env = self.sdk_env.entry(key).or_insert_with(|| {
             let mut env = Vec::new();
@@ -191,7 +208,13 @@ impl Commands {
         let mut hosts = self.hosts.iter_mut().chain(servers);
         let lacks_host = || StartError::Description(format!("there is no node {}", place.host));
         let host = (hosts.find(|host| host.name == place.host)).ok_or_else(lacks_host)?;
-        invocation.start(host, map, sdk_env)
+        let mut exec = invocation.start(host, map, sdk_env)?;
+        if *self.entries[entry].role() == CommandRole::Setup {
+            let pid = host.sandbox.host.pid_inside(exec.pid());
+            (self.setup_programs).extend(pid.map(|pid| (place.host.clone(), pid)));
+        }
+        exec.transcript = transcript;
+        Ok(exec)
     }
 
     pub(super) fn invocation(
@@ -201,10 +224,11 @@ impl Commands {
         map: &NodeMap,
         journal: &Journal,
     ) -> Result<Invocation, StartError> {
-        let now = monotonic().saturating_sub(journal.origin());
         let (command, place) = (&self.entries[entry].command, &self.entries[entry].place);
-        let seconds = (self.planned_end.saturating_sub(now) + OVERTIME).as_secs_f64();
-        let seconds = seconds.round().to_string();
+        let seconds = attempt
+            .seconds
+            .unwrap_or(self.seconds_left(journal))
+            .to_string();
         let share = ProcessShare {
             process: attempt.turn.map_or(0, |turn| turn.session),
             concurrency: self.loads.first().map_or(1, |load| load.session_count()),
@@ -258,7 +282,7 @@ impl Commands {
                         ending,
                         output: execution.exec.output().join("\n"),
                     };
-                    self.end_execution(&ended, nodes, journal);
+                    self.end_execution(&ended, execution.exec.into_transcript(), nodes, journal);
                 }
             }
         }
@@ -296,13 +320,31 @@ impl Commands {
         })
     }
 
-    fn end_execution(&mut self, ended: &EndedExecution, nodes: &Nodes, journal: &mut Journal) {
+    fn end_execution(
+        &mut self,
+        ended: &EndedExecution,
+        transcript: Option<Transcript>,
+        nodes: &Nodes,
+        journal: &mut Journal,
+    ) {
         let (index, attempt, began) = (ended.entry, &ended.attempt, ended.began);
         paxosctl_sim::guest::tick();
         self.report_command(index, true, journal);
         let is_stopped = matches!(ended.ending, Ending::Stopped);
         let is_cut = is_stopped || matches!(ended.ending, Ending::Cut(_));
-        let failure = self.describe_failure(ended, nodes, journal);
+        self.note_end_for_restarts(ended);
+        let mut failure = self.describe_failure(ended, nodes, journal);
+        // Antithesis would not run such a command at all. Its success is still evidence.
+        if *self.entries[index].role() == CommandRole::Finally
+            && self.has_cut_command
+            && let Some(failure) = failure
+                .as_mut()
+                .filter(|own| own.kind == FailureKind::Violation)
+        {
+            failure.kind = FailureKind::Undecided;
+            failure.status += " after another command was killed";
+        }
+        self.has_cut_command |= is_cut;
         let (now, at_us, origin) = (monotonic(), journal.now_us(), journal.origin());
         let outcome = match &failure {
             None => Outcome::Ok,
@@ -326,16 +368,10 @@ impl Commands {
         }
         let stage = self.stage;
         let entry = &mut self.entries[index];
-        // Of the many repetitions of a load, only the failures are of interest.
-        if let Some(log) = &self.log
-            && (failure.is_some() || attempt.turn.is_none())
-        {
+        if let Some(transcript) = transcript {
             let status = failure.as_ref().map_or("exit 0", |failure| &failure.status);
-            let text = format!(
-                "{}\npaxosctl: {} ended: {status}\n",
-                ended.output, entry.command.name
-            );
-            log.write(text.trim_start_matches('\n').as_bytes());
+            let last_line = format!("paxosctl: {} ended: {status}", entry.command.name);
+            transcript.finish(failure.is_some(), &last_line);
         }
         if *entry.role() == CommandRole::Load && !is_stopped {
             let error = failure.as_ref().map(CommandFailure::summary);
@@ -379,10 +415,6 @@ impl Commands {
         entry.tally.failures += 1;
         entry.tally.last_failure = Some(failure.clone());
         entry.is_done |= attempt.is_last || (is_decisive && attempt.turn.is_none());
-        if entry.role().is_driver() {
-            summary.has_cut_driver |= is_cut;
-            summary.has_endless_driver |= is_stopped;
-        }
         if is_recorded {
             journal.report(Fact::CommandFailure(failure));
         }

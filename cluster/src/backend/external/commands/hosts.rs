@@ -2,7 +2,6 @@
 
 use std::os::fd::BorrowedFd;
 
-use nix::sys::signal::Signal;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::{CommandSettings, Mount, MountMode, MountSource, ServerSpec};
 use paxosctl_engine::under_test::NodeChange;
@@ -27,9 +26,21 @@ impl Commands {
         self.hosts.first_mut().filter(|host| host.name == name)
     }
 
+    /// Kills the processes of one of the commands' own hosts, except those that the setup started.
+    pub(super) fn kill_all_but_setup(&mut self, index: usize) {
+        let host = &mut self.hosts[index];
+        let setups = self.setup_programs.iter();
+        let spared = setups
+            .filter(|(name, _)| *name == host.name)
+            .map(|(_, pid)| *pid);
+        host.sandbox.host.kill_others(&Vec::from_iter(spared));
+        host.sandbox.resume();
+    }
+
     /// Kills the commands, if `name` is their host. No others start until [`Commands::restart`].
     pub fn kill(&mut self, name: &str) -> Option<NodeChange> {
-        self.first_host(name)?.sandbox.terminate(Signal::SIGKILL);
+        self.first_host(name)?;
+        self.kill_all_but_setup(0);
         if std::mem::replace(&mut self.is_down, true) {
             return Some(NodeChange::noop(name, "it is down"));
         }
@@ -61,7 +72,7 @@ impl Commands {
             let mut spec = ServerSpec::default();
             if let Some(&container) = containers.get(index) {
                 spec.container = container.clone();
-                // The commands' scripts are beside the description.
+                // The commands' scripts are beside the description, which the host has covered with a writable layer.
                 let here = description.here.display().to_string();
                 spec.container.mounts.entry(here.clone()).or_insert(Mount {
                     from: MountSource::Path(here),
@@ -108,7 +119,7 @@ impl Commands {
             || sidecars.any(|sidecar| sidecar.server.name == name && sidecar.is_done())
     }
 
-    /// The descriptors that become readable when a command exits, except those of the servers.
+    /// The descriptors that become readable when a command exits, except those of the servers, or when it prints a lot.
     pub fn fds<'a>(&'a self, nodes: &'a Nodes) -> impl Iterator<Item = BorrowedFd<'a>> {
         let sidecars = nodes.sidecars().iter().map(|sidecar| &sidecar.server);
         let is_used = |host: &&Server| {
@@ -116,6 +127,7 @@ impl Commands {
             running.any(|own| self.entries[own.entry].place.host == host.name)
         };
         let hosts = self.hosts.iter().chain(sidecars).filter(is_used);
-        hosts.filter_map(|host| host.sandbox.fd())
+        let outputs = self.running.iter().filter_map(|own| own.exec.busy_output());
+        hosts.filter_map(|host| host.sandbox.fd()).chain(outputs)
     }
 }

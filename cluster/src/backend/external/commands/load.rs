@@ -163,26 +163,30 @@ impl Commands {
         let may_check = summary.answered_us.is_some()
             || !summary.is_traffic_observed
             || summary.template.is_some();
+        self.end_replayed_instances(nodes);
         let is_due = |role: &CommandRole| match role {
-            CommandRole::LongLoad => stage <= Some(CommandStage::Recovery),
+            CommandRole::LongLoad => {
+                matches!(
+                    stage,
+                    None | Some(CommandStage::Recovery | CommandStage::Restart)
+                )
+            }
             role => role.is_continuous() && stage.is_none() && may_check,
         };
         for index in self.select(is_due) {
             let entry = &self.entries[index];
             let is_first = entry.tally.successes + entry.tally.failures == 0;
-            let has_rested = is_first || now >= entry.ended_at + REPEAT_DELAY;
-            if has_rested && self.may_restart(index) && self.is_idle(index, nodes) {
-                self.launch(index, Attempt::default(), nodes, journal);
+            if !(is_first || now >= entry.ended_at + REPEAT_DELAY) || !self.is_idle(index, nodes) {
+                continue;
+            }
+            if *entry.role() != CommandRole::LongLoad {
+                if !entry.is_done {
+                    self.launch(index, Attempt::default(), nodes, journal);
+                }
+            } else if self.may_start_long_load(index) {
+                self.launch_long_load(index, nodes, journal);
             }
         }
-    }
-
-    /// Whether a long load or a continuous check is to run again.
-    pub(super) fn may_restart(&self, index: usize) -> bool {
-        let entry = &self.entries[index];
-        let has_served = entry.tally.has_final_success
-            && (self.answers.last > Some(self.last_fault) || !self.summary.is_traffic_observed);
-        !entry.is_done && !has_served
     }
 
     /// Whether a command is not running, and could.

@@ -1,7 +1,8 @@
 //! Runs a description's own commands: the setup, the load and the checks, or an Antithesis test template.
 //!
 //! Every command is an [`Entry`], and every execution is begun and ended in `execution`. `load` decides what runs during
-//! the faults, `stages` what runs before and after them, and `checks` runs the final checks. docs/commands.md gives the rules.
+//! the faults, `stages` what runs before and after them, `checks` runs the final checks, and `restarts` decides when a long load
+//! runs again. docs/commands.md gives the rules.
 
 mod checks;
 mod execution;
@@ -9,10 +10,13 @@ mod failure_rate;
 mod hosts;
 mod load;
 mod outcome;
+mod overwrites;
 mod quiet_requests;
+mod restarts;
 mod stages;
 mod templates;
 mod test_fault;
+mod workspace;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -42,6 +46,7 @@ use failure_rate::FailureRate;
 use hosts::Place;
 use load::{Answers, PacedLoad};
 use quiet_requests::QuietRequests;
+use restarts::Restarts;
 
 #[derive(Debug, Default)]
 pub(super) struct Commands {
@@ -66,6 +71,11 @@ pub(super) struct Commands {
     answers: Answers,
     checks: Checks,
     quiet_requests: QuietRequests,
+    restarts: Restarts,
+    /// The setup commands whose background processes are spared: each one's host, and its PID there.
+    setup_programs: Vec<(String, u32)>,
+    /// Whether a command did not end by itself, and so may have left its work half done.
+    has_cut_command: bool,
     /// The variables of Antithesis's SDKs, by host and by whether they are for its image. All of a host's commands append to one file.
     sdk_env: BTreeMap<(String, bool), Vec<(OsString, OsString)>>,
     log: Option<Arc<OutputLog>>,
@@ -121,6 +131,7 @@ impl Commands {
         (!tested.is_empty()).then(|| {
             Box::new(CommandSummary {
                 tallies: tallies.collect(),
+                restarts: self.restart_record(),
                 ..self.summary.clone()
             })
         })

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use nix::sys::signal::Signal;
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::record::{CommandFailure, Fact};
 use paxosctl_engine::system::CommandRole;
@@ -18,7 +17,7 @@ use crate::backend::external::nodes::Nodes;
 use crate::clock::monotonic;
 
 /// The longest pause between two attempts, which grows with the time already spent.
-pub(super) const MAX_PAUSE: Duration = Duration::from_secs(2);
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// The time that a long load has to end after SIGINT, and to write its results.
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -50,6 +49,9 @@ impl Commands {
         faults: &Faults,
         journal: &mut Journal,
     ) -> Option<String> {
+        if stage >= CommandStage::Restart && !self.has_deferred_restarts() {
+            return None;
+        }
         if self.stage.is_none_or(|(current, _)| current != stage) {
             self.stage = Some((stage, monotonic()));
             self.begin_stage(stage, nodes);
@@ -59,8 +61,11 @@ impl Commands {
             CommandStage::Recovery => {
                 self.recover_load(since, is_late, are_members_able, nodes, journal)
             }
-            CommandStage::Stop => self.stop_load(is_late, nodes),
-            CommandStage::Checks => self.advance_checks(since, is_late, nodes, journal),
+            CommandStage::Stop | CommandStage::SecondStop => self.stop_load(is_late, nodes),
+            CommandStage::Checks | CommandStage::SecondChecks => {
+                self.advance_checks(since, is_late, nodes, journal)
+            }
+            CommandStage::Restart => self.await_restarted_loads(since, is_late),
         };
         self.note_disk_faults(faults);
         awaited
@@ -70,6 +75,7 @@ impl Commands {
         let now = monotonic();
         match stage {
             CommandStage::Recovery => {
+                self.expect_injections(false);
                 for execution in &mut self.running {
                     if matches!(self.entries[execution.entry].role(), CommandRole::Check(_)) {
                         execution.cut_at = Some(now + GRACE);
@@ -82,18 +88,20 @@ impl Commands {
                     entry.failure_rate.begin_sampling(self.last_fault);
                 }
             }
-            CommandStage::Stop => {}
-            CommandStage::Checks => self.begin_checks(nodes),
+            CommandStage::Stop => self.defer_restarts(nodes),
+            CommandStage::Checks => self.begin_first_round(nodes),
+            CommandStage::Restart => self.begin_deferred_restarts(nodes),
+            CommandStage::SecondStop => {}
+            CommandStage::SecondChecks => self.begin_second_round(nodes),
         }
     }
 
     /// Whether the system is ready and serves the load, so that a failing check shows more than that it does not.
     pub(super) fn has_load_worked(&self, nodes: &Nodes) -> bool {
-        let is_answered = self.summary.answered_us.is_some() || !self.summary.is_traffic_observed;
         !nodes.is_settling()
             && self.entries.iter().all(|entry| match entry.role() {
                 CommandRole::Load => entry.tally.has_final_success,
-                CommandRole::LongLoad => is_answered,
+                CommandRole::LongLoad => self.has_been_answered(),
                 _ => true,
             })
     }
@@ -121,7 +129,11 @@ impl Commands {
             }
         }
         let is_short = |role: &CommandRole| *role == CommandRole::Load;
-        if awaited.is_some() && (!is_late || self.is_running(is_short)) {
+        if awaited.is_some()
+            && (!is_late
+                || self.is_running(is_short)
+                || (is_able && self.has_instances_to_replay()))
+        {
             return awaited;
         }
         let mut entries = self.entries.iter();
@@ -151,6 +163,15 @@ impl Commands {
         None
     }
 
+    fn await_restarted_loads(&self, since: Duration, is_late: bool) -> Option<String> {
+        let mut loads = self
+            .select(|role| *role == CommandRole::LongLoad)
+            .into_iter();
+        let index = loads.find(|&index| !is_late && self.awaits_answer(index, since))?;
+        let name = &self.entries[index].command.name;
+        Some(format!("the restarted load command {name} to succeed"))
+    }
+
     /// Whether a long load has yet to run steadily, or to be answered after the recovery, and still may.
     fn awaits_answer(&self, index: usize, since: Duration) -> bool {
         let now = monotonic();
@@ -161,7 +182,8 @@ impl Commands {
         }
         let mut running = self.running.iter();
         match running.find(|execution| execution.entry == index) {
-            None => self.may_restart(index),
+            None => self.may_start_long_load(index),
+            Some(execution) if execution.attempt.replayed.is_some() => true,
             Some(execution) => {
                 let is_answered = !is_observed || self.answers.last > Some(since);
                 now < execution.began + STEADY_TIME || !is_answered
@@ -210,8 +232,6 @@ impl Commands {
                 continue;
             }
             if interrupts {
-                execution.is_interrupted = true;
-                execution.cut_at = Some(monotonic() + INTERRUPT_TIMEOUT);
                 self.interrupt_command(index, nodes);
             } else if is_late {
                 execution.cut_at = Some(Duration::ZERO);
@@ -221,22 +241,22 @@ impl Commands {
             let name = &self.entries[execution.entry].command.name;
             return Some(format!("{name} to end"));
         }
-        // A template's setup may have started a helper that its checks use.
+        // A template's commands may leave work to their background processes.
         if self.summary.template.is_none() {
-            (self.hosts.iter_mut()).for_each(|host| host.sandbox.terminate(Signal::SIGKILL));
+            (0..self.hosts.len()).for_each(|index| self.kill_all_but_setup(index));
         }
         None
     }
 
-    /// Sends SIGINT as a terminal would: in the commands' own hosts, to all processes.
-    fn interrupt_command(&mut self, index: usize, nodes: &mut Nodes) {
-        let execution = &self.running[index];
-        let name = self.entries[execution.entry].place.host.clone();
-        let (pid, hosts) = (execution.exec.pid(), &mut self.hosts);
-        match hosts.iter_mut().find(|host| host.name == name) {
-            Some(host) => host.sandbox.host.signal_all(Signal::SIGINT),
-            None => (nodes.node_mut(&name).into_iter())
-                .for_each(|node| node.sandbox.host.signal(pid, Signal::SIGINT)),
+    /// Sends SIGINT to all processes of a running command, and kills them if they do not end in time.
+    pub(super) fn interrupt_command(&mut self, index: usize, nodes: &mut Nodes) {
+        let execution = &mut self.running[index];
+        execution.is_interrupted = true;
+        execution.cut_at = Some(monotonic() + INTERRUPT_TIMEOUT);
+        let name = &self.entries[execution.entry].place.host;
+        let mut hosts = self.hosts.iter_mut().chain(nodes.all_with_map().0);
+        if let Some(host) = hosts.find(|host| host.name == *name) {
+            host.sandbox.host.interrupt_tree(execution.exec.pid());
         }
     }
 }

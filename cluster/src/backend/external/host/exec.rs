@@ -1,6 +1,6 @@
 //! Runs a one-shot command in a host, with a timeout, and captures its output.
 
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::time::Duration;
 
 use nix::fcntl::OFlag;
@@ -11,6 +11,7 @@ use paxosctl_sim::guest;
 use paxosctl_text::message;
 
 use super::sandbox::{CommandHandle, Sandbox};
+use super::transcript::Transcript;
 use crate::backend::external::error::{LAST_LINES, StartError};
 use crate::clients::login::mask_output;
 use crate::clock::monotonic;
@@ -37,6 +38,10 @@ pub struct Exec {
     unscanned: usize,
     /// The pipe and the tail of stderr, if that is kept apart from the output.
     errors: Option<(std::fs::File, Vec<u8>)>,
+    /// Takes all of the output, of which `printed` is only the tail.
+    pub transcript: Option<Transcript>,
+    /// Whether all writers have closed the output.
+    is_output_closed: bool,
     ended: Option<ExitStatus>,
     deadline: Duration,
 }
@@ -137,6 +142,8 @@ impl Exec {
             tail_bytes: OUTPUT_TAIL_BYTES,
             unscanned: 0,
             errors: None,
+            transcript: None,
+            is_output_closed: false,
             ended: None,
             deadline: monotonic() + timeout,
         })
@@ -223,10 +230,31 @@ impl Exec {
         text.lines().map(str::to_owned).collect()
     }
 
+    /// The output of a command that prints so much that it would wait for the next poll.
+    pub fn busy_output(&self) -> Option<BorrowedFd<'_>> {
+        (self.printed.len() >= CHUNK_BYTES && !self.is_output_closed).then(|| self.output.as_fd())
+    }
+
+    /// Takes the transcript of a command that has ended. Its log also gets what the command's background processes print later.
+    pub fn into_transcript(mut self) -> Option<Transcript> {
+        self.read();
+        let transcript = self.transcript?;
+        if !self.is_output_closed {
+            transcript.follow(self.output.into());
+        }
+        Some(transcript)
+    }
+
     fn read(&mut self) {
-        self.unscanned += read_tail(&self.output, &mut self.printed, self.tail_bytes);
+        self.is_output_closed = read_available(&self.output, |bytes| {
+            append_to_tail(&mut self.printed, bytes, self.tail_bytes);
+            self.unscanned += bytes.len();
+            if let Some(transcript) = &mut self.transcript {
+                transcript.push(bytes);
+            }
+        });
         if let Some((pipe, tail)) = &mut self.errors {
-            read_tail(pipe, tail, OUTPUT_TAIL_BYTES);
+            read_available(pipe, |bytes| append_to_tail(tail, bytes, OUTPUT_TAIL_BYTES));
         }
     }
 }
@@ -243,23 +271,28 @@ fn pipe() -> Result<(OwnedFd, OwnedFd), HostError> {
     Ok((reader, writer))
 }
 
-/// Returns the number of bytes read.
-fn read_tail(pipe: &std::fs::File, tail: &mut Vec<u8>, kept: usize) -> usize {
+/// Passes on what can be read without waiting. Returns whether all writers have closed the pipe.
+fn read_available(pipe: &std::fs::File, mut consume: impl FnMut(&[u8])) -> bool {
     let mut total = 0;
     let mut chunk = [0; CHUNK_BYTES];
     let until = monotonic() + READ_BUDGET;
     // Bounded, so that a program that never stops printing cannot stall the run.
     while monotonic() < until || total < PIPE_BYTES {
         match guest::try_read(pipe, &mut chunk) {
-            Ok(0) | Err(_) => break,
+            Ok(0) => return true,
+            Err(_) => break,
             Ok(count) => {
-                tail.extend_from_slice(&chunk[..count]);
+                consume(&chunk[..count]);
                 total += count;
             }
         }
-        if tail.len() > 2 * kept {
-            tail.drain(..tail.len() - kept);
-        }
     }
-    total
+    false
+}
+
+fn append_to_tail(tail: &mut Vec<u8>, bytes: &[u8], kept: usize) {
+    tail.extend_from_slice(bytes);
+    if tail.len() > 2 * kept {
+        tail.drain(..tail.len() - kept);
+    }
 }

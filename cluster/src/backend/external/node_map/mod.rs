@@ -9,6 +9,7 @@ pub(super) mod image;
 mod names;
 mod plain_files;
 mod recreations;
+mod scripts;
 pub(super) mod secret_files;
 mod shared;
 
@@ -123,6 +124,8 @@ pub struct NodeMap {
     /// The additional names of each server and sidecar.
     aliases: BTreeMap<String, Vec<String>>,
     others: Vec<Place>,
+    /// The commands' own hosts.
+    command_hosts: Vec<String>,
     /// The name of the probe's client.
     pub probe: String,
     /// The parent of the nodes' directories.
@@ -221,6 +224,7 @@ impl NodeMap {
             flushes_lines: (plan.forbidden_events().into_values().flatten())
                 .any(|event| event.source == EventSource::Output),
             others,
+            command_hosts: host_names(plan),
             probe,
             dir: dir.to_owned(),
             seed,
@@ -380,6 +384,7 @@ impl NodeMap {
             has_clock: self.clocks.is_some() && self.is_server(node),
             observes_children: self.is_server(node),
             flushes_lines: self.flushes_lines && self.is_server(node),
+            overlays: self.overlays(node),
             ..HostSpec::new(node, self.address(node)?, &self.data(node))
         })
     }

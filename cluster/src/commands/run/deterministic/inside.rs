@@ -158,7 +158,11 @@ fn record() -> Result<Option<String>, Failure> {
             &plan,
             seed,
             &mut *backend,
-            &mut |line| sink(&line),
+            &mut |mut line| {
+                let note = &mut |text: &str| send(&Message::Note(text.into()));
+                external::add_control_run(&mut line, &plan, seed, &nodes, &interrupt, note);
+                sink(&line);
+            },
             &mut |progress| send(&Message::Progress(progress.into())),
             &|| interrupt.is_set() || is_full(),
         )

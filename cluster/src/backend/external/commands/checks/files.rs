@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::StateDir;
 use super::junit::Report;
 use super::snapshot::{Contents, Listing};
+use crate::backend::external::commands::workspace::StateDir;
 use crate::private_fs;
 
 /// The memory for the files from before the load. Most of those never change, and so need no copy.

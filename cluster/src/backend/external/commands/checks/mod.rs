@@ -374,22 +374,6 @@ impl Commands {
         let sdk_env = self.sdk_env.get(&(place.host.clone(), place.is_in_image));
         control.start(invocation, sdk_env.map_or(&[], Vec::as_slice))
     }
-
-    fn state_dirs(&self, nodes: &Nodes) -> Vec<StateDir> {
-        let shared = nodes.map().shared_dir();
-        vec![StateDir {
-            stored: shared.clone(),
-            written: shared.clone(),
-            view: shared,
-        }]
-    }
-}
-
-#[derive(Debug)]
-struct StateDir {
-    written: std::path::PathBuf,
-    stored: std::path::PathBuf,
-    view: std::path::PathBuf,
 }
 
 fn final_attempt() -> Attempt {

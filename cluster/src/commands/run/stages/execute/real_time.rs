@@ -1,5 +1,6 @@
 //! Executes a run on real processes, from startup to teardown.
 
+use std::cell::RefCell;
 use std::fs;
 
 use paxosctl_engine::fail_fast;
@@ -12,7 +13,7 @@ use paxosctl_text::sanitize;
 
 use super::{Executed, Run, record_history, show_lints};
 use crate::backend::chat::{ChatBackend, ClusterSpec};
-use crate::backend::external::{ExternalBackend, InitialData};
+use crate::backend::external::{ExternalBackend, InitialData, add_control_run};
 use crate::backend::maelstrom::MaelstromBackend;
 use crate::commands::event_format::count;
 use crate::exit::Failure;
@@ -96,18 +97,28 @@ fn record(
     };
     let feed = run.dashboard.map(|dashboard| dashboard.start_feed(network));
     let feed = feed.transpose()?;
+    let display = RefCell::new(display);
     record_history(dir, |sink, is_full| {
         fail_fast::run(
             run.plan,
             run.seed,
             backend,
-            &mut |line: Line| {
+            &mut |mut line: Line| {
+                let report = &mut |text: &str| display.borrow_mut().message(text);
+                add_control_run(
+                    &mut line,
+                    run.plan,
+                    run.seed,
+                    &dir.nodes(),
+                    run.interrupt,
+                    report,
+                );
                 sink(&line);
                 if let Some(feed) = &feed {
                     feed.push_line(&line);
                 }
             },
-            &mut |progress| display.show(progress),
+            &mut |progress| display.borrow_mut().show(progress),
             &|| run.interrupt.is_set() || is_full(),
         )
     })

@@ -1,0 +1,102 @@
+//! The restarts of long load commands, and what a control without faults showed about the failures that followed them.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{CommandSummary, CommandTally};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LoadRestarts {
+    pub count: u64,
+    /// The instances before the first round of checks, in the order in which they ended.
+    pub instances: Vec<LoadInstance>,
+    /// The loads that were restarted after that round.
+    pub deferred: Vec<String>,
+    /// If there are such loads, the checks that passed that round.
+    pub passed_first_round: Vec<String>,
+    /// By check: a file that it read, and whose earlier contents a restart had destroyed before the check saw them.
+    pub overwritten: BTreeMap<String, String>,
+    /// The commands whose failure a restart may explain, each with its result in the control.
+    pub controls: BTreeMap<String, ControlResult>,
+}
+
+/// One execution of a long load.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoadInstance {
+    pub name: String,
+    /// The value of `{seconds}`.
+    pub seconds: u64,
+    pub lasted_us: u64,
+    /// Whether a fault or a timeout ended it. Otherwise it exited.
+    pub was_killed: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ControlResult {
+    /// The command succeeded where it had failed in the run.
+    Passed,
+    /// It failed in the same round, and in the same way.
+    Failed,
+    /// The control did not run to its end, or the command failed in another way.
+    Undecided,
+}
+
+impl LoadRestarts {
+    pub fn needs_control(&self) -> bool {
+        let mut results = self.controls.values();
+        results.any(|result| *result == ControlResult::Undecided)
+    }
+
+    /// Whether a control must go on after its first round of checks.
+    pub fn needs_second_round(&self) -> bool {
+        let mut later = self.deferred.iter().chain(&self.passed_first_round);
+        later.any(|name| self.controls.contains_key(name))
+    }
+}
+
+impl CommandSummary {
+    /// Whether a check passed before the deferred restart of a load.
+    pub fn has_passed_first_round(&self, name: &str) -> bool {
+        let mut passed = self.restarts.iter().flat_map(|own| &own.passed_first_round);
+        passed.any(|own| own == name)
+    }
+
+    /// Enters the results of the control, whose summary is `control`.
+    pub fn compare_with_control(&mut self, control: &CommandSummary) {
+        let pairs = self.tallies.iter().zip(&control.tallies);
+        let results = Vec::from_iter(pairs.map(|(own, other)| {
+            let has_passed = [&*self, control].map(|run| run.has_passed_first_round(&own.name));
+            (own.name.clone(), control_result(own, other, has_passed))
+        }));
+        if let Some(restarts) = &mut self.restarts {
+            for (name, result) in results {
+                restarts
+                    .controls
+                    .entry(name)
+                    .and_modify(|own| *own = result);
+            }
+        }
+    }
+}
+
+/// `has_passed` says whether the command passed the first round: in the run, and in the control.
+fn control_result(
+    own: &CommandTally,
+    control: &CommandTally,
+    has_passed: [bool; 2],
+) -> ControlResult {
+    let [own_ending, control_ending] = [own, control].map(|tally| {
+        let failure = tally.last_failure.as_ref();
+        failure.map(|failure| (failure.kind, &failure.status))
+    });
+    match has_passed {
+        _ if control.has_final_success => ControlResult::Passed,
+        [false, true] => ControlResult::Passed,
+        [true, false] => ControlResult::Undecided,
+        _ if own_ending == control_ending => ControlResult::Failed,
+        _ => ControlResult::Undecided,
+    }
+}

@@ -1,0 +1,188 @@
+//! Finds the files whose contents the restart of a long load has destroyed, and the checks that read them.
+//!
+//! A file is overwritten if its earlier contents are no prefix of its present ones, and the restarted load has not read it first. A load
+//! that reads its state before it replaces it carries that state forward.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
+
+use super::workspace::StateDir;
+
+/// Bounds for directories that a load has filled: the entries that are listed, and the most recent files that are guarded.
+const MAX_ENTRIES: usize = 50_000;
+const MAX_FILES: usize = 2_000;
+/// The bytes that are compared at each end of a file's earlier contents.
+const SAMPLE_BYTES: u64 = 4 << 10;
+
+/// The index of a file's directory, and its path there.
+pub(super) type FileId = (usize, PathBuf);
+
+#[derive(Debug, Default)]
+pub(super) struct Overwrites {
+    latest: Option<Baseline>,
+    /// The overwritten files, each with the checks that have not seen its earlier contents.
+    lost: BTreeMap<FileId, BTreeSet<usize>>,
+    /// The reads of the final check that is running.
+    check_reads: Option<FirstAccess>,
+}
+
+/// The files as they were right before a restart.
+#[derive(Debug)]
+struct Baseline {
+    /// The length and the checksum of each.
+    files: Vec<(FileId, u64, u32)>,
+    uninformed_checks: BTreeSet<usize>,
+    reads: FirstAccess,
+}
+
+impl Overwrites {
+    /// Call it right before a restart, with the checks that have not succeeded since the load ended.
+    pub fn guard(&mut self, dirs: &[StateDir], uninformed_checks: BTreeSet<usize>) {
+        self.compare(dirs);
+        let files = list_files(dirs).into_iter().filter_map(|(file, length)| {
+            let sum = checksum(&path_of(&file, dirs), length).ok()??;
+            Some((file, length, sum))
+        });
+        let files = Vec::from_iter(files);
+        self.latest = Some(Baseline {
+            reads: FirstAccess::watch(files.iter().map(|(file, ..)| file), dirs),
+            files,
+            uninformed_checks,
+        });
+    }
+
+    /// Finds what was overwritten since the latest restart.
+    pub fn compare(&mut self, dirs: &[StateDir]) {
+        let Some(baseline) = self.latest.take() else {
+            return;
+        };
+        let carried = baseline.reads.read_files();
+        for (file, length, sum) in baseline.files {
+            // A check cannot read a file that is gone.
+            let is_replaced =
+                checksum(&path_of(&file, dirs), length).is_ok_and(|now| now != Some(sum));
+            if is_replaced && !carried.contains(&file) {
+                let checks = self.lost.entry(file).or_default();
+                checks.extend(&baseline.uninformed_checks);
+            }
+        }
+    }
+
+    pub fn has_losses(&self) -> bool {
+        !self.lost.is_empty()
+    }
+
+    /// Call it right before a final check begins.
+    pub fn watch_check(&mut self, check: usize, dirs: &[StateDir]) {
+        let lost = self
+            .lost
+            .iter()
+            .filter(|(_, checks)| checks.contains(&check));
+        self.check_reads = Some(FirstAccess::watch(lost.map(|(file, _)| file), dirs));
+    }
+
+    /// An overwritten file that the check has read, now that it has ended. A file that cannot be watched counts as read.
+    pub fn take_read_file(&mut self) -> Option<PathBuf> {
+        let mut reads = self.check_reads.take()?;
+        let file = reads
+            .unwatched
+            .pop()
+            .or_else(|| reads.read_files().pop_first());
+        file.map(|(_, path)| path)
+    }
+}
+
+fn path_of((dir, path): &FileId, dirs: &[StateDir]) -> PathBuf {
+    dirs[*dir].view.join(path)
+}
+
+/// The files that are not empty, with their lengths. The most recent come first.
+pub(super) fn list_files(dirs: &[StateDir]) -> Vec<(FileId, u64)> {
+    let mut files = Vec::new();
+    for (index, dir) in dirs.iter().enumerate() {
+        let device = fs::metadata(&dir.written).map(|root| root.dev()).ok();
+        let (mut open, mut budget) = (vec![PathBuf::new()], 0..MAX_ENTRIES);
+        while let Some(parent) = open.pop() {
+            let entries = fs::read_dir(dir.written.join(&parent))
+                .into_iter()
+                .flatten();
+            for (entry, _) in entries.flatten().zip(&mut budget) {
+                let path = parent.join(entry.file_name());
+                match entry.metadata() {
+                    // A host's /tmp has mounts of the machine's files.
+                    Ok(found) if Some(found.dev()) != device => {}
+                    Ok(found) if found.is_dir() => open.push(path),
+                    Ok(found) if found.is_file() && found.len() > 0 => {
+                        files.push((Reverse(found.modified().ok()), (index, path), found.len()));
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+    files.sort();
+    let recent = files.into_iter().take(MAX_FILES);
+    recent.map(|(_, file, length)| (file, length)).collect()
+}
+
+/// The checksum of both ends of a file's first `length` bytes. `None` if the file is shorter.
+fn checksum(path: &Path, length: u64) -> std::io::Result<Option<u32>> {
+    // Opening a FIFO would block.
+    if !fs::symlink_metadata(path)?.is_file() {
+        return Ok(None);
+    }
+    let (file, size) = (File::open(path)?, length.min(SAMPLE_BYTES));
+    let (mut sample, mut offsets) = (vec![0; size as usize], [0, length - size].into_iter());
+    Ok(offsets.try_fold(0, |sum, offset| {
+        file.read_exact_at(&mut sample, offset).ok()?;
+        Some(crc32c::crc32c_append(sum, &sample))
+    }))
+}
+
+/// Tells which files are read before they are changed. Each file has an inotify watch that fires only once.
+#[derive(Debug)]
+struct FirstAccess {
+    inotify: Option<Inotify>,
+    watched: BTreeMap<WatchDescriptor, FileId>,
+    unwatched: Vec<FileId>,
+}
+
+/// Reading an empty file, or a mapped one, raises only the second event.
+const READS: AddWatchFlags = AddWatchFlags::IN_ACCESS.union(AddWatchFlags::IN_CLOSE_NOWRITE);
+
+impl FirstAccess {
+    fn watch<'a>(files: impl Iterator<Item = &'a FileId>, dirs: &[StateDir]) -> FirstAccess {
+        let inotify = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK).ok();
+        let events = READS | AddWatchFlags::IN_MODIFY | AddWatchFlags::IN_ONESHOT;
+        let (mut watched, mut unwatched) = (BTreeMap::new(), Vec::new());
+        for file in files {
+            let path = path_of(file, dirs);
+            match inotify
+                .as_ref()
+                .map(|inotify| inotify.add_watch(&path, events))
+            {
+                Some(Ok(watch)) => drop(watched.insert(watch, file.clone())),
+                _ if path.exists() => unwatched.push(file.clone()),
+                _ => {}
+            }
+        }
+        FirstAccess {
+            inotify,
+            watched,
+            unwatched,
+        }
+    }
+
+    fn read_files(&self) -> BTreeSet<FileId> {
+        let events = std::iter::from_fn(|| self.inotify.as_ref()?.read_events().ok()).flatten();
+        let reads = events.filter(|event| event.mask.intersects(READS));
+        reads
+            .filter_map(|event| self.watched.get(&event.wd).cloned())
+            .collect()
+    }
+}

@@ -1,0 +1,57 @@
+//! The directories in which commands keep their files.
+
+use std::path::{Path, PathBuf};
+
+use paxosctl_hosts::Overlay;
+
+use super::Commands;
+use crate::backend::external::node_map::NodeMap;
+use crate::backend::external::nodes::Nodes;
+use crate::backend::external::server::Server;
+
+/// A directory that commands write, by its paths for this process.
+#[derive(Debug, Clone)]
+pub(super) struct StateDir {
+    /// Holds the files that commands have created or changed. It must not be written.
+    pub written: PathBuf,
+    /// The directory as commands see it, through which its files are read and changed.
+    pub view: PathBuf,
+    /// The place below the nodes' directory from which a new host takes the files of `written`.
+    pub stored: PathBuf,
+}
+
+impl StateDir {
+    pub fn plain(dir: PathBuf) -> StateDir {
+        StateDir {
+            written: dir.clone(),
+            view: dir.clone(),
+            stored: dir,
+        }
+    }
+}
+
+/// The path for this process of a path in a running host.
+pub(super) fn reach(host: &Server, path: impl AsRef<Path>) -> PathBuf {
+    let root = PathBuf::from(format!("/proc/{}/root", host.sandbox.host.init_pid()));
+    root.join(path.as_ref().strip_prefix("/").unwrap_or(path.as_ref()))
+}
+
+/// The layers over the scripts' directories in one host.
+pub(super) fn layer_dirs(host: &Server, map: &NodeMap) -> Vec<StateDir> {
+    let overlays = map.overlays(&host.name).into_iter().enumerate();
+    Vec::from_iter(overlays.map(|(index, overlay)| StateDir {
+        written: reach(host, Overlay::changes_dir(index)),
+        view: reach(host, &overlay.dir),
+        stored: overlay.stored_dir(),
+    }))
+}
+
+impl Commands {
+    /// The shared directory, and then the layers over the scripts' directories. Their order is the same throughout a run.
+    pub(super) fn state_dirs(&self, nodes: &Nodes) -> Vec<StateDir> {
+        let mut dirs = vec![StateDir::plain(nodes.map().shared_dir())];
+        let hosts = self.hosts.iter().chain(nodes.all());
+        dirs.extend(hosts.flat_map(|host| layer_dirs(host, nodes.map())));
+        dirs
+    }
+}
