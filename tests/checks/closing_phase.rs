@@ -377,7 +377,7 @@ for request in map(json.loads, sys.stdin):
 "#;
 
 #[apply(slow!)]
-fn a_backlog_of_scripted_operations_does_not_run_beside_the_check_commands() {
+fn a_backlog_of_scripted_operations_neither_accuses_nor_runs_beside_the_check_commands() {
     require(&[Need::Hosts, Need::Program("python3")]);
     let system = json!({
         "name": "slow",
@@ -395,7 +395,5 @@ fn a_backlog_of_scripted_operations_does_not_run_beside_the_check_commands() {
         &format!("version: 1\nsystem: {system}\ncluster: {{servers: 1, clients: [ann]}}\nsettle: 2s\ntraffic: [{traffic}]"),
     );
     let result = (workdir.run(&["run", "--no-shrink", "--report=json", "plan.yaml"])).json();
-    let mut checks = result["checks"].as_array().expect("checks").iter();
-    let quiet = checks.find(|check| check["property"] == "quiet");
-    assert_eq!(quiet.expect("the check")["outcome"], "holds", "{result}");
+    assert_passes(&result);
 }

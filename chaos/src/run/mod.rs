@@ -122,6 +122,7 @@ pub fn run(
         script: ScriptProgress::default(),
         quiet: Default::default(),
         is_interrupted: false,
+        is_settling: false,
         backend,
         sink,
         progress,
@@ -198,6 +199,8 @@ struct Run<'a> {
     quiet: commands::QuietPeriod,
     /// Whether a stop was requested. The loop then polls no jobs.
     is_interrupted: bool,
+    /// Whether the backend was asked to report when the system is ready.
+    is_settling: bool,
     /// Empty buffer, reused between polls.
     observed: Vec<Observation>,
     backend: &'a mut dyn Backend,
@@ -321,7 +324,15 @@ impl Run<'_> {
     /// Waits until all pending requests have completed.
     fn drain(&mut self, deadline: Duration) -> Result<(), RunAbort> {
         self.phase(Phase::Drain, deadline);
+        // A backlog of scripted operations may use up the limit, within which the servers must be found ready. A shorter limit
+        // would be judged by the time at which the backlog ended.
+        let may_probe =
+            self.plan.system.description().is_some() && self.plan.expect.converged_within.is_none();
+        let probe_at = deadline.saturating_sub(self.plan.settle / 2);
         while self.tracker.is_open() && self.backend.now() < deadline {
+            if may_probe && self.backend.now() >= probe_at && self.tracker.open_loads().is_empty() {
+                self.begin_settling();
+            }
             self.wait(deadline)?;
         }
         Ok(())
@@ -342,11 +353,17 @@ impl Run<'_> {
         Ok(any)
     }
 
+    fn begin_settling(&mut self) {
+        if !std::mem::replace(&mut self.is_settling, true) {
+            self.backend.submit(Op::Settle);
+        }
+    }
+
     /// Waits until all running replicas have converged and stay so, the clients have received everything, and every
     /// injected log corruption has been detected.
     fn settle(&mut self, limit: TimeLimit) -> Result<(), RunAbort> {
         self.phase(Phase::Settle, limit.planned());
-        self.backend.submit(Op::Settle);
+        self.begin_settling();
         let began = self.backend.now();
         let mut converged_since: Option<(u64, Duration)> = None;
         loop {
