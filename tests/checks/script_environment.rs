@@ -51,6 +51,35 @@ fn scripts_write_beside_themselves_and_the_originals_stay() {
     .expect_code(0);
 }
 
+#[apply(slow!)]
+fn a_simulation_shows_the_scripts_alike_in_every_clone() {
+    let workdir = fixture();
+    workdir.write_file("data/old", "");
+    let list =
+        "#!/bin/sh\ncd $(dirname $0)/data; rm old; echo >new; ls -Ali --full-time . ../list\n";
+    workdir.write_script("list", list);
+    let plan = "version: 1
+system:
+  servers: {start: redis-server --protected-mode no, ready: {tcp: 6379}}
+  load: redis-cli -h {s1.ip} ping
+  checks: ./list
+cluster: {servers: 1}
+traffic: [{at: 0s, for: 1s, load: {clients: 1, rate: 5/s}}]";
+    workdir.write_file("plan.yaml", plan);
+    let output = workdir.simulate("plan.yaml");
+    let log = commands_log(&workdir, output.expect_code(0));
+    assert!(log.contains(" new\n") && !log.contains(" old\n"), "{log}");
+    // Another modification time, and a file that the run has not seen.
+    workdir.write_script("list", list);
+    workdir.write_file("data/later", "");
+    let saved = output.json()["run_dir"]
+        .as_str()
+        .expect("a saved run")
+        .to_owned();
+    let replay = workdir.simulate(&saved);
+    assert_eq!(commands_log(&workdir, replay.expect_code(0)), log);
+}
+
 #[apply(simulated!)]
 fn files_beside_the_scripts_of_a_node_survive_its_power_loss() {
     require(&[Need::Disks]);

@@ -346,10 +346,20 @@ pub fn on_sync(path: &OsStr, attribute: &str) {
 /// Declares that the subjects in this network namespace run in an image: in an overlay with this upper directory, or else in this copy.
 /// Outside a simulation, it does nothing.
 pub fn declare_layer(upper_dir: &OsStr, copy_dir: &OsStr) {
+    declare_paths(request::DECLARE_LAYER, [upper_dir, copy_dir]);
+}
+
+/// Declares that the subjects in this network namespace see `dir` through an overlay with this upper directory. Outside a simulation, it
+/// does nothing.
+pub fn declare_overlay(dir: &OsStr, upper_dir: &OsStr) {
+    declare_paths(request::DECLARE_OVERLAY, [dir, upper_dir]);
+}
+
+fn declare_paths(request: u64, paths: [&OsStr; 2]) {
     if is_simulated() {
-        let paths = [upper_dir, copy_dir].map(|path| [path.as_encoded_bytes(), b"\0"].concat());
-        let [upper_dir, copy_dir] = paths.each_ref().map(|path| path.as_ptr() as u64);
-        let _ = hypercall(request::DECLARE_LAYER, [upper_dir, copy_dir, 0]);
+        let paths = paths.map(|path| [path.as_encoded_bytes(), b"\0"].concat());
+        let [first, second] = paths.each_ref().map(|path| path.as_ptr() as u64);
+        let _ = hypercall(request, [first, second, 0]);
     }
 }
 

@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 
 use nix::libc;
 use nix::mount::{MsFlags, mount};
-use nix::sys::statfs::{FUSE_SUPER_MAGIC, NFS_SUPER_MAGIC, OVERLAYFS_SUPER_MAGIC, statfs};
+use nix::sys::statfs::{
+    FUSE_SUPER_MAGIC, NFS_SUPER_MAGIC, OVERLAYFS_SUPER_MAGIC, TMPFS_MAGIC, statfs,
+};
 use serde::{Deserialize, Serialize};
 
 use super::filesystem::{PRIVATE_DIRS, mount_table};
@@ -24,8 +26,8 @@ const LAYERS: &str = "/run/.overlays";
 
 /// A directory of the machine that a host's programs can write, while the machine's files stay unchanged.
 ///
-/// The directory stays read-only where the kernel refuses an overlay: before Linux 5.11, and without root if the machine has mounted
-/// something below it.
+/// The directory stays read-only where the kernel refuses an overlay: before Linux 5.11, and if the machine has mounted something
+/// below it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Overlay {
     /// The directory, which the host must see.
@@ -83,6 +85,7 @@ impl Overlay {
         if !mount_layer(&self.dir, &layer, &self.dir).map_err(failure)? {
             return Ok(());
         }
+        paxosctl_sim::guest::declare_overlay(self.dir.as_os_str(), self.stored_dir().as_os_str());
         for (path, original) in uncovered {
             bind(&fd_path(&original), &path)?;
         }
@@ -106,10 +109,11 @@ impl Overlay {
     }
 }
 
-/// Whether the file system of a directory can hold an upper directory.
+/// Whether a directory holds an upper directory at least as well as the host's own tmpfs would.
 fn supports_layers(dir: &Path) -> bool {
     let refused = [FUSE_SUPER_MAGIC, NFS_SUPER_MAGIC, OVERLAYFS_SUPER_MAGIC];
-    statfs(dir).is_ok_and(|fs| !refused.contains(&fs.filesystem_type())) && has_xattrs(dir)
+    let kind = statfs(dir).map(|fs| fs.filesystem_type());
+    kind.is_ok_and(|kind| kind == TMPFS_MAGIC || (!refused.contains(&kind) && has_xattrs(dir)))
 }
 
 /// Without extended attributes in its layer, the kernel still mounts an overlay, and fails later.

@@ -28,6 +28,7 @@ pub mod request {
     pub const TICK: u64 = 8;
     pub const CODE: u64 = 9;
     pub const DECLARE_LAYER: u64 = 10;
+    pub const DECLARE_OVERLAY: u64 = 11;
 }
 
 /// All times are in nanoseconds.

@@ -23,7 +23,11 @@ const TRANSIENT_DIRS: [&str; 4] = ["/run/", "/dev/", "/proc/", "/sys/"];
 
 /// Whether an absolute path means the same file to the thread and to the supervisor.
 fn is_of_machine(thread: Tid, path: &str) -> bool {
-    let identity = |path: &str| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
+    // An overlay changes a file's device and inode numbers, but not the time of its last change.
+    let identity = |path: &str| {
+        let file = fs::metadata(path).ok()?;
+        Some((file.len(), file.ctime(), file.ctime_nsec()))
+    };
     path.starts_with('/')
         && !TRANSIENT_DIRS.iter().any(|dir| path.starts_with(dir))
         && identity(path)

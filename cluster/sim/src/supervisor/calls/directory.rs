@@ -11,6 +11,7 @@ use nix::unistd::{Whence, lseek};
 
 use super::file_times::{Identity, Timestamp};
 use super::{Answer, Call, Outcome, SUCCESS};
+use crate::summary::Listing;
 use crate::supervisor::descriptors::Descriptor;
 use crate::supervisor::machine::{Machine, ProcessId};
 use crate::supervisor::project::inode_of;
@@ -136,32 +137,47 @@ impl Machine {
             .map(|()| Outcome::Return(bytes.len() as u64))
     }
 
-    fn ordered(&mut self, call: &Call, dir: Identity, mut entries: Vec<Entry>) -> Vec<Entry> {
-        if let Some(project) = self
-            .project
-            .as_ref()
-            .filter(|it| it.devices.contains(&dir[0]))
-            && let Some(path) =
-                Some(call.tid.path_of(call.int(0))).filter(|path| project.contains(path))
-            && self.times_of(call, dir).is_none()
-        {
-            let read = || {
-                entries
-                    .iter()
-                    .map(|it| (String::from_utf8_lossy(&it.name).into_owned(), it.kind))
-                    .collect()
-            };
-            let shown = self
-                .recorder
-                .listing(path.clone(), read)
+    /// The path and the recorded entries of the directory that the call lists, if it belongs to the project.
+    fn project_listing(
+        &mut self,
+        call: &Call,
+        dir: Identity,
+        entries: &[Entry],
+    ) -> Option<(String, Listing)> {
+        let project = self.project.as_ref()?;
+        if !project.devices.contains(&dir[0]) {
+            return self.overlaid_listing(call, dir);
+        }
+        let path = call.tid.path_of(call.int(0));
+        if !project.contains(&path) || self.times_of(call, dir).is_some() {
+            return None;
+        }
+        let read = || {
+            entries
                 .iter()
-                .filter(|(name, _)| *name != "__pycache__");
+                .map(|entry| {
+                    (
+                        String::from_utf8_lossy(&entry.name).into_owned(),
+                        entry.kind,
+                    )
+                })
+                .collect()
+        };
+        let listing = self.recorder.listing(path.clone(), read).clone();
+        Some((path, listing))
+    }
+
+    fn ordered(&mut self, call: &Call, dir: Identity, mut entries: Vec<Entry>) -> Vec<Entry> {
+        if let Some((path, listing)) = self.project_listing(call, dir, &entries) {
+            let shown = listing
+                .into_iter()
+                .filter(|(name, _)| name != "__pycache__");
             entries = shown
-                .map(|(name, &kind)| Entry {
+                .map(|(name, kind)| Entry {
                     position: 0,
                     inode: inode_of(&format!("{path}/{name}")),
                     kind,
-                    name: name.clone().into_bytes(),
+                    name: name.into_bytes(),
                 })
                 .collect();
         }

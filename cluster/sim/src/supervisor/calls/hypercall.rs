@@ -96,6 +96,11 @@ impl Machine {
                 let layer = Layer::new(path(first)?.into(), path(second)?.into());
                 self.nodes[call.node].files.layer = Some(layer);
             }
+            request::DECLARE_OVERLAY => {
+                let path = |address| call.tid.read_string(address).map(OsString::from_vec);
+                let overlays = &mut self.nodes[call.node].files.overlays;
+                overlays.add(path(first)?.into(), path(second)?.into());
+            }
             request::RELEASE => {
                 for id in self
                     .threads

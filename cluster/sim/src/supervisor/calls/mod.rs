@@ -18,6 +18,7 @@ mod lock;
 mod memory;
 mod message;
 mod netlink;
+mod overlay;
 mod poll;
 mod process;
 mod resources;

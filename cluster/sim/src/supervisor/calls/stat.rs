@@ -9,6 +9,7 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 use super::changes::Target;
 use super::file_times::{Identity, Timestamp};
 use super::layer::Layer;
+use super::overlay::Overlays;
 use super::sync::Disk;
 use super::time::{TIMESPEC, encode};
 use super::{Answer, Call, Outcome, SUCCESS};
@@ -49,6 +50,7 @@ pub struct FileTable {
     observed: BTreeMap<Identity, (i64, Timestamp)>,
     pub(super) disk: Option<Disk>,
     pub(super) layer: Option<Layer>,
+    pub(super) overlays: Overlays,
 }
 
 /// The fields that `stat` and `statx` have in common.
@@ -106,11 +108,15 @@ impl Machine {
         let is_transient = (matches!(kind, 0 | libc::S_IFIFO | libc::S_IFSOCK) && !is_of_run)
             || file.block == PROC_BLOCK
             || device == self.nodes[call.node].files.memory_device;
+        let mut project_inode = self.project_inode(call, target, file.identity);
+        if project_inode.is_none() && !is_transient {
+            project_inode = self.overlaid_inode(call, target, file.identity);
+        }
         Location {
             is_of_run,
             is_transient,
             is_installed: !is_of_run && !is_transient && !self.is_on_disk(call.node, file.identity),
-            project_inode: self.project_inode(call, target, file.identity),
+            project_inode,
         }
     }
 
