@@ -183,6 +183,35 @@ fn a_check_that_cleans_up_finds_the_loss_again() {
     );
 }
 
+#[apply(slow!)]
+fn files_beside_the_scripts_are_restored_and_reach_the_control() {
+    let beside = r#"cd "$(dirname "$0")""#;
+    let report =
+        "echo '<testsuite><testcase name=\"a\"><error/></testcase></testsuite>' >report.xml";
+    let shop = Shop::new()
+        .setup(&format!("{beside}; echo old >version"))
+        .check(
+            "kept",
+            "",
+            &format!("{beside}; {COMPARE}; rm sold; {VERDICT}"),
+        )
+        .check(
+            "version",
+            "retry: false",
+            &format!("{beside}; cat version; {report}"),
+        );
+    shop.workdir.write_script(
+        "sell",
+        &SELL.replace("read ticket", &format!("{beside}; read ticket")),
+    );
+    let expected = [
+        ("kept", "tickets are lost"),
+        ("kept", VIOLATED),
+        ("version", INDEPENDENT),
+    ];
+    assert_results(shop.run(VOLATILE).expect_code(1), &expected);
+}
+
 #[apply(simulated!)]
 fn another_check_cannot_erase_a_failure() {
     let output = Shop::new()

@@ -12,6 +12,7 @@ use super::junit::Report;
 use super::snapshot::Listing;
 use super::symptom::Symptom;
 use crate::backend::external::commands::execution::Invocation;
+use crate::backend::external::commands::workspace::layer_dirs;
 use crate::backend::external::error::StartError;
 use crate::backend::external::host::Exec;
 use crate::backend::external::node_map::{ControlDir, NodeMap};
@@ -57,7 +58,7 @@ impl Control {
         invocation: Invocation,
         sdk_env: &[(OsString, OsString)],
     ) -> Result<(), StartError> {
-        let before = Listing::of([self.map.shared_dir()]);
+        let before = list(&self.host, &self.map);
         self.execution = Some((
             invocation.start(&mut self.host, &self.map, sdk_env)?,
             before,
@@ -70,9 +71,15 @@ impl Control {
         let (exec, before) = self.execution.as_mut()?;
         let status = exec.try_wait(&mut self.host.sandbox)?.status;
         let as_original = |text: &String| ControlDir::as_original(text);
-        let report = Report::read(Listing::of([self.map.shared_dir()]).difference(before));
+        let report = Report::read(list(&self.host, &self.map).difference(before));
         let tests = Vec::from_iter(report.failed_tests.iter().map(as_original));
         let output = as_original(&exec.output().join("\n"));
         Some(Symptom::new(&status, &output, &tests).as_ref() == Some(symptom))
     }
+}
+
+/// Lists the files that commands have written in the shared directory and beside their scripts.
+fn list(host: &Server, map: &NodeMap) -> Listing {
+    let layers = layer_dirs(host, map).into_iter().map(|dir| dir.written);
+    Listing::of([map.shared_dir()].into_iter().chain(layers))
 }
