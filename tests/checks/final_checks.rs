@@ -110,10 +110,14 @@ fn a_check_that_fails_without_the_run_is_a_fault_of_the_test() {
     let broken =
         "echo \"no driver in $(pwd -P), $(pwd -P | tr -c / x), after $(date +%N) ns\"; exit 1";
     let output = Shop::new()
-        .setup("echo old >version")
+        .setup("echo old >version.txt")
         .check("driver", "retry: false", broken)
         .check("address", "retry: false", "redis-cli -e -h localhost ping")
-        .check("version", "retry: false", "grep -v new version && exit 1")
+        .check(
+            "version",
+            "retry: false",
+            "grep -v new version.txt && exit 1",
+        )
         .check("leftover", "", &format!("mkdir scratch; {broken}"))
         .check("early", "during: true, violates: [1]", broken)
         .run(DURABLE);
@@ -138,11 +142,11 @@ fn a_check_that_depends_on_the_run_is_violated() {
     let checks = [
         (
             "server",
-            format!("redis-cli -h $HOST ping 2>&1 | grep -q never {complain}"),
+            format!("timeout 1 redis-cli -h $HOST ping 2>&1 | grep -q never {complain}"),
         ),
         (
             "refused",
-            format!("redis-cli -e -h $HOST -p 1 ping 2>/dev/null {complain}"),
+            format!("timeout 1 redis-cli -e -h $HOST -p 1 ping 2>/dev/null {complain}"),
         ),
         (
             "mock",
@@ -189,7 +193,7 @@ fn files_beside_the_scripts_are_restored_and_reach_the_control() {
     let report =
         "echo '<testsuite><testcase name=\"a\"><error/></testcase></testsuite>' >report.xml";
     let shop = Shop::new()
-        .setup(&format!("{beside}; echo old >version"))
+        .setup(&format!("{beside}; echo old >version.txt"))
         .check(
             "kept",
             "",
@@ -198,7 +202,7 @@ fn files_beside_the_scripts_are_restored_and_reach_the_control() {
         .check(
             "version",
             "retry: false",
-            &format!("{beside}; cat version; {report}"),
+            &format!("{beside}; cat version.txt; {report}"),
         );
     shop.workdir.write_script(
         "sell",

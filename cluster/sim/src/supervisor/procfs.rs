@@ -74,6 +74,10 @@ impl Machine {
                     let node = process.map_or(call.node, |process| process.node);
                     View::Text(self.ip_sockets(call, node, name))
                 }
+                "net/snmp" if call.is_harness => {
+                    let node = process.map_or(call.node, |process| process.node);
+                    View::Text(self.network.counter_table(node))
+                }
                 "net/unix" => View::Text(self.unix_listeners(call, &real())),
                 // The harness needs the machine's mounts to build hosts.
                 name @ ("mountinfo" | "mounts") if !call.is_harness && !is_own_program(call) => {

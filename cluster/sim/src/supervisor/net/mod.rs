@@ -54,6 +54,7 @@ pub struct Host {
     pub approximated: BTreeSet<SocketId>,
     /// When the last packet from each sender arrives. Latency varies, but does not reorder.
     arrivals: BTreeMap<IpAddr, Nanos>,
+    counters: table::Counters,
 }
 
 impl Host {
@@ -183,6 +184,7 @@ impl Network {
     }
 
     fn route(&mut self, node: NodeId, packet: Packet) {
+        self.hosts[node].counters.out_datagrams += u64::from(matches!(packet.body, Body::Udp(_)));
         let (host, to) = (&self.hosts[node], packet.to.ip());
         if host.is_local(to) {
             return self.loop_back(node, packet);
@@ -297,6 +299,7 @@ impl Network {
                 );
             }
             (Body::Udp(data), _) => {
+                self.hosts[node].counters.in_datagrams += receivers.len() as u64;
                 for id in receivers {
                     let options = &self.sockets[id].options;
                     let room = options
@@ -351,6 +354,11 @@ impl Network {
             syn,
         )));
         socket.peer = Some(peer);
+        let counters = &mut self.hosts[socket.node].counters;
+        match syn {
+            None => counters.active_opens += 1,
+            Some(_) => counters.passive_opens += 1,
+        }
         self.hosts[socket.node]
             .connections
             .insert((socket.local, peer), id);

@@ -1,4 +1,4 @@
-//! The lists of a node's sockets in `/proc/net`.
+//! The lists and counters of a node's sockets in `/proc/net`.
 
 use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr};
@@ -6,7 +6,30 @@ use std::net::{IpAddr, SocketAddr};
 use super::{Network, Socket, SocketId};
 use crate::supervisor::machine::NodeId;
 
+/// The counters of `/proc/net/snmp` that the harness reads.
+#[derive(Debug, Default)]
+pub(super) struct Counters {
+    pub active_opens: u64,
+    pub passive_opens: u64,
+    pub in_datagrams: u64,
+    pub out_datagrams: u64,
+}
+
 impl Network {
+    /// A node's [`Counters`] in the form of `/proc/net/snmp`.
+    pub fn counter_table(&self, node: NodeId) -> String {
+        let Counters {
+            active_opens,
+            passive_opens,
+            in_datagrams,
+            out_datagrams,
+        } = self.hosts[node].counters;
+        format!(
+            "Tcp: ActiveOpens PassiveOpens\nTcp: {active_opens} {passive_opens}\n\
+             Udp: InDatagrams OutDatagrams\nUdp: {in_datagrams} {out_datagrams}\n"
+        )
+    }
+
     /// The text of `/proc/net/tcp` and its siblings.
     pub fn socket_table(
         &self,
