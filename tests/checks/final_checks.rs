@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::harness::{Need, require};
+use crate::support::images::TestImage;
 use crate::support::{Output, Workdir, assert_no_processes};
 
 const DURABLE: &str = "--appendonly yes --appendfsync always";
@@ -132,6 +133,19 @@ fn a_check_that_fails_without_the_run_is_a_fault_of_the_test() {
             ("driver", "a fault of the test"),
             ("driver", "no driver in"),
         ],
+    );
+}
+
+#[apply(slow!)]
+fn a_check_in_an_image_has_a_control() {
+    let keys = "image: ./tools.tar, retry: false";
+    let shop = Shop::new()
+        .check("driver", keys, "echo no driver; exit 1")
+        .check("files", keys, "test ! -s sold || { echo wrong; exit 1; }");
+    TestImage::redis().save(&shop.workdir.path().join("tools.tar"));
+    assert_results(
+        shop.run(DURABLE).expect_code(1),
+        &[("driver", INDEPENDENT), ("files", VIOLATED)],
     );
 }
 
