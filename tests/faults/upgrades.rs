@@ -174,3 +174,19 @@ fn only_a_migration_that_expands_the_schema_spares_the_running_release() {
         assert_eq!(errors.expect("the check")["outcome"], outcome, "{result}");
     }
 }
+
+#[apply(slow!)]
+fn a_sidecar_keeps_its_upgrade_when_its_policy_restarts_it() {
+    let workdir = project(
+        "beside: {worker: {start: 'sh {here}/worker.sh {servers:7000}', ready: {prints: working}, restart_policy: always}}",
+        "faults:
+  - {at: 500ms, restart: {node: worker, env: {MODE: new}}}
+  - {at: 1s, kill: s1, restart_after: 700ms}",
+    );
+    let script = "echo working $MODE; while curl -fs -o /dev/null $1; do sleep 0.3; done; exit 0";
+    workdir.write_file("worker.sh", script);
+    workdir.simulate("plan.yaml --out run").expect_code(0);
+    let log = read(&workdir, "run/nodes/worker/output.log");
+    let starts = Vec::from_iter(log.lines().filter(|line| line.starts_with("working")));
+    assert_eq!(starts, ["working", "working new", "working new"]);
+}
