@@ -88,7 +88,7 @@ fn a_failing_check_is_retried_and_names_its_tests() {
 
 #[apply(simulated!)]
 fn a_check_that_recovers_within_settle_passes() {
-    let late = "checks: \"sh -c 'echo >>attempts; [ $(wc -l <attempts) = 3 ]'\"";
+    let late = "checks: \"sh -c 'echo >>attempts; [ $(wc -l <attempts) -ge 3 ]'\"";
     let output = run(&fixture(), DURABLE, &[LOAD, late], "");
     let result = &output.expect_code(0).stdout;
     assert!(result.contains("after 2 failed attempts"), "{result}");

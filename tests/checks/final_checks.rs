@@ -138,7 +138,7 @@ fn a_check_that_fails_without_the_run_is_a_fault_of_the_test() {
 
 #[apply(slow!)]
 fn a_check_in_an_image_has_a_control() {
-    let keys = "image: ./tools.tar, retry: false";
+    let keys = "image: ./tools.tar, workdir: /, retry: false";
     let shop = Shop::new()
         .check("driver", keys, "echo no driver; exit 1")
         .check("files", keys, "test ! -s sold || { echo wrong; exit 1; }");
@@ -227,6 +227,31 @@ fn files_beside_the_scripts_are_restored_and_reach_the_control() {
         ("kept", VIOLATED),
         ("version", INDEPENDENT),
     ];
+    assert_results(shop.run(VOLATILE).expect_code(1), &expected);
+}
+
+#[apply(simulated!)]
+fn a_retry_does_not_meet_the_files_of_the_failed_attempt() {
+    let shop = Shop::new()
+        .check(
+            "once",
+            "",
+            &format!("[ -e seen ] && exit; touch seen; {COMPARE}; {VERDICT}"),
+        )
+        .check(
+            "private",
+            "",
+            &format!("cd /tmp; {COMPARE}; : >sold; {VERDICT}"),
+        )
+        // The server answers this one correctly from its second attempt on.
+        .check(
+            "late",
+            "",
+            "mkdir results && [ $(redis-cli -h $HOST incr asked) -gt 1 ]",
+        );
+    shop.workdir
+        .write_script("sell", &SELL.replace(">>sold", "| tee -a /tmp/sold >>sold"));
+    let expected = [("once", VIOLATED), ("private", VIOLATED), ("late", HOLDS)];
     assert_results(shop.run(VOLATILE).expect_code(1), &expected);
 }
 

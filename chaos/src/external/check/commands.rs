@@ -70,6 +70,7 @@ fn check(context: &Context, tally: &CommandTally) -> CheckResult {
     let of_kind = |kind| failures.iter().filter(move |(_, own)| own.kind == kind);
     let mut findings = Findings::new(context, CheckId::Command);
     let independent = of_kind(FailureKind::Independent).next();
+    let first_failure = of_kind(FailureKind::Failed).next().map(|(_, first)| *first);
     let mut violations = Vec::from_iter(of_kind(FailureKind::Violation));
     if independent.is_some() {
         violations.clear();
@@ -77,7 +78,7 @@ fn check(context: &Context, tally: &CommandTally) -> CheckResult {
     for &(at_us, failure) in violations {
         // A check examines what any earlier fault has left.
         findings.violate_during((at_us, None), (0, at_us), || Violation {
-            message: violation_message(tally, failure),
+            message: violation_message(tally, failure, first_failure),
             at_us: Some(at_us),
             ..Violation::default()
         });
@@ -132,7 +133,12 @@ fn named(mut check: CheckResult, name: &str) -> CheckResult {
     check
 }
 
-fn violation_message(tally: &CommandTally, failure: &CommandFailure) -> String {
+/// `first` is the failure that was retried first, if there is one.
+fn violation_message(
+    tally: &CommandTally,
+    failure: &CommandFailure,
+    first: Option<&CommandFailure>,
+) -> String {
     let mut message = format!("{} failed with {}", tally.name, failure.status);
     if let CommandRole::Check(rules) = &tally.role
         && !rules.is_continuous
@@ -143,7 +149,13 @@ fn violation_message(tally: &CommandTally, failure: &CommandFailure) -> String {
     let tests = failure.failed_tests.iter();
     let tests = tests.map(|test| format!("failed test: {test}"));
     let output = failure.output.iter().map(|line| format!("| {line}"));
-    let lines = [message].into_iter().chain(tests).chain(output);
+    let first = first.filter(|first| first.summary() != failure.summary());
+    let first = first.map(|first| format!("its first attempt failed with {}", describe(first)));
+    let lines = [message]
+        .into_iter()
+        .chain(tests)
+        .chain(output)
+        .chain(first);
     Vec::from_iter(lines.map(|line| sanitize(&line))).join("\n")
 }
 

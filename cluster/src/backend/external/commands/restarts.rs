@@ -187,8 +187,6 @@ impl Commands {
     fn load_dirs(&self, nodes: &Nodes) -> Vec<StateDir> {
         let mut dirs = self.state_dirs(nodes);
         for host in &self.hosts {
-            let private = ["/tmp", "/var/tmp"].map(|dir| reach(host, dir));
-            dirs.extend(private.map(StateDir::plain));
             dirs.extend(host.rootfs.iter().map(|rootfs| StateDir {
                 view: reach(host, Path::new(ROOTFS)),
                 ..StateDir::plain(rootfs.changes().0)

@@ -18,6 +18,8 @@ pub(super) struct StateDir {
     pub view: PathBuf,
     /// The place below the nodes' directory from which a new host takes the files of `written`.
     pub stored: PathBuf,
+    /// For a layer, the user's directory beneath it.
+    pub lower: Option<PathBuf>,
 }
 
 impl StateDir {
@@ -26,6 +28,7 @@ impl StateDir {
             written: dir.clone(),
             view: dir.clone(),
             stored: dir,
+            lower: None,
         }
     }
 }
@@ -37,21 +40,33 @@ pub(super) fn reach(host: &Server, path: impl AsRef<Path>) -> PathBuf {
 }
 
 /// The layers over the scripts' directories in one host.
-pub(super) fn layer_dirs(host: &Server, map: &NodeMap) -> Vec<StateDir> {
+fn layer_dirs(host: &Server, map: &NodeMap) -> Vec<StateDir> {
     let overlays = map.overlays(&host.name).into_iter().enumerate();
     Vec::from_iter(overlays.map(|(index, overlay)| StateDir {
         written: reach(host, Overlay::changes_dir(index)),
         view: reach(host, &overlay.dir),
         stored: overlay.stored_dir(),
+        lower: Some(overlay.dir),
     }))
 }
 
+/// The directories that only one of the commands' own hosts has: its layers and its temporary directories.
+pub(super) fn private_dirs(host: &Server, map: &NodeMap) -> Vec<StateDir> {
+    let mut dirs = layer_dirs(host, map);
+    dirs.extend(["/tmp", "/var/tmp"].map(|dir| StateDir::plain(reach(host, dir))));
+    dirs
+}
+
 impl Commands {
-    /// The shared directory, and then the layers over the scripts' directories. Their order is the same throughout a run.
+    /// The shared directory, and then those of each host. Their order is the same throughout a run.
     pub(super) fn state_dirs(&self, nodes: &Nodes) -> Vec<StateDir> {
         let mut dirs = vec![StateDir::plain(nodes.map().shared_dir())];
-        let hosts = self.hosts.iter().chain(nodes.all());
-        dirs.extend(hosts.flat_map(|host| layer_dirs(host, nodes.map())));
+        dirs.extend(
+            self.hosts
+                .iter()
+                .flat_map(|host| private_dirs(host, nodes.map())),
+        );
+        dirs.extend(nodes.all().flat_map(|node| layer_dirs(node, nodes.map())));
         dirs
     }
 }

@@ -12,7 +12,7 @@ use super::junit::Report;
 use super::snapshot::Listing;
 use super::symptom::Symptom;
 use crate::backend::external::commands::execution::Invocation;
-use crate::backend::external::commands::workspace::layer_dirs;
+use crate::backend::external::commands::workspace::private_dirs;
 use crate::backend::external::error::StartError;
 use crate::backend::external::host::Exec;
 use crate::backend::external::node_map::{ControlDir, NodeMap};
@@ -78,8 +78,8 @@ impl Control {
     }
 }
 
-/// Lists the files that commands have written in the shared directory and beside their scripts.
+/// Lists the files that commands have written in the control's host.
 fn list(host: &Server, map: &NodeMap) -> Listing {
-    let layers = layer_dirs(host, map).into_iter().map(|dir| dir.written);
-    Listing::of([map.shared_dir()].into_iter().chain(layers))
+    let private = private_dirs(host, map).into_iter().map(|dir| dir.written);
+    Listing::of([map.shared_dir()].into_iter().chain(private))
 }

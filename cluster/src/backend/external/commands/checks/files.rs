@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::junit::Report;
-use super::snapshot::{Contents, Listing};
+use super::snapshot::{Contents, Listing, remove};
 use crate::backend::external::commands::workspace::StateDir;
 use crate::private_fs;
 
@@ -31,6 +31,8 @@ pub(super) struct Files {
     of_others: BTreeSet<PathBuf>,
     /// The load's entries before each check's first attempt, by the check's index.
     baselines: BTreeMap<usize, Listing>,
+    /// The entries that the attempts of each check have created.
+    created: BTreeMap<usize, BTreeSet<PathBuf>>,
     /// The entries that were restored for a check, and that its next attempt did not change again.
     unattributed: BTreeMap<usize, BTreeSet<PathBuf>>,
 }
@@ -53,6 +55,7 @@ impl Files {
         self.of_load.extend(paths(now.difference(&self.latest)));
         self.latest = now;
         self.baselines.clear();
+        self.created.clear();
         self.unattributed.clear();
     }
 
@@ -97,6 +100,30 @@ impl Files {
         Ok(())
     }
 
+    /// Removes what the earlier attempts of a check have created, unless another process may have created it.
+    pub fn remove_created(&mut self, check: usize) {
+        let created = self.created.remove(&check).unwrap_or_default();
+        if created.is_empty() || self.has_other_writers {
+            return;
+        }
+        // Another check may have replaced a directory by a link, which a listing does not follow.
+        for path in created
+            .iter()
+            .filter(|path| self.latest.0.contains_key(*path))
+        {
+            // A layer also gains an entry when a command changes one of the user's files, or writes into one of the user's directories.
+            if let Some((dir, relative)) = self.locate(path)
+                && dir
+                    .lower
+                    .as_ref()
+                    .is_none_or(|lower| !lower.join(relative).exists())
+            {
+                let _ = remove(&dir.view.join(relative));
+            }
+        }
+        self.latest = self.list();
+    }
+
     /// Returns the JUnit report that the attempt has written.
     pub fn end_attempt(&mut self, check: usize) -> Report {
         let now = self.list();
@@ -104,6 +131,12 @@ impl Files {
         if let Some(restored) = self.unattributed.get_mut(&check) {
             restored.retain(|path| before.0.get(path) == self.latest.0.get(path));
         }
+        let new = self
+            .latest
+            .0
+            .keys()
+            .filter(|path| !before.0.contains_key(*path));
+        self.created.entry(check).or_default().extend(new.cloned());
         Report::read(self.latest.difference(&before))
     }
 

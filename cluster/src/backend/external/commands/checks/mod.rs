@@ -203,6 +203,10 @@ impl Commands {
     }
 
     fn begin_attempt(&mut self, index: usize, nodes: &mut Nodes, journal: &mut Journal) {
+        // A check that examines the system must do so afresh, without a cursor or a list of its earlier findings.
+        if self.checks.dependent.contains(&index) {
+            self.checks.files.remove_created(index);
+        }
         let entry = &mut self.entries[index];
         if let Err(reason) = self
             .checks

@@ -2,9 +2,9 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::fs::{self, File, Permissions};
+use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, Read};
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -30,7 +30,10 @@ pub(super) enum Version {
 impl Version {
     /// `None` for a missing entry, and for a socket, pipe or device.
     fn of(path: &Path) -> Option<Version> {
-        let metadata = fs::symlink_metadata(path).ok()?;
+        Version::from_metadata(path, &fs::symlink_metadata(path).ok()?)
+    }
+
+    fn from_metadata(path: &Path, metadata: &Metadata) -> Option<Version> {
         let (length, mode) = (metadata.len(), metadata.permissions().mode());
         if metadata.is_dir() {
             Some(Version::Directory { mode })
@@ -63,11 +66,16 @@ impl Listing {
     pub fn of(dirs: impl IntoIterator<Item = PathBuf>) -> Listing {
         let (mut entries, mut open) = (BTreeMap::new(), VecDeque::from_iter(dirs));
         while let Some(dir) = open.pop_front() {
+            let device = fs::metadata(&dir).map(|own| own.dev()).ok();
             let found = fs::read_dir(dir).into_iter().flatten().flatten();
             let found = found.take(MAX_ENTRIES - entries.len());
             // The order of a directory depends on the file system, and a simulation must not.
             for path in BTreeSet::from_iter(found.map(|entry| entry.path())) {
-                let version = Version::of(&path);
+                // A host's /tmp has mounts of the machine's files.
+                let metadata = fs::symlink_metadata(&path)
+                    .ok()
+                    .filter(|own| Some(own.dev()) == device);
+                let version = metadata.and_then(|own| Version::from_metadata(&path, &own));
                 if matches!(version, Some(Version::Directory { .. })) {
                     open.push_back(path.clone());
                 }
@@ -180,7 +188,7 @@ fn make_directory(path: &Path) -> io::Result<()> {
     remove(path).and_then(|()| fs::create_dir(path))
 }
 
-fn remove(path: &Path) -> io::Result<()> {
+pub(super) fn remove(path: &Path) -> io::Result<()> {
     match fs::symlink_metadata(path) {
         Ok(found) if found.is_dir() => fs::remove_dir_all(path),
         Ok(_) => fs::remove_file(path),
