@@ -35,19 +35,10 @@ pub(super) fn reject_manifest(lines: &[&str], file: FileId, errors: &mut Diagnos
     let [Some(_), Some((_, kind))] = spans else {
         return false;
     };
-    report(*kind, errors);
-    true
-}
-
-/// Like [`reject_manifest`], for the parsed keys of a file that is on one line, as compact JSON is.
-pub(super) fn reject_object(
-    span_of: impl Fn(&str) -> Option<SourceSpan>,
-    errors: &mut Diagnostics,
-) -> bool {
-    let [Some(_), Some(kind)] = OBJECT_KEYS.map(span_of) else {
-        return false;
-    };
-    report(kind, errors);
+    let help = "write a system description with one role for each Deployment or StatefulSet: \
+                see \"From Kubernetes manifests\" in docs/topologies.md";
+    let message = "this is a Kubernetes manifest, which paxosctl does not import";
+    errors.error_with_help(*kind, message, help);
     true
 }
 
@@ -71,13 +62,6 @@ pub(super) fn manifest_in(dir: &Path) -> Option<PlanErrors> {
     })
 }
 
-fn report(span: SourceSpan, errors: &mut Diagnostics) {
-    let help = "write a system description with one role for each Deployment or StatefulSet: \
-                see \"From Kubernetes manifests\" in docs/topologies.md";
-    let message = "this is a Kubernetes manifest, which paxosctl does not import";
-    errors.error_with_help(span, message, help);
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::Path;
@@ -93,7 +77,6 @@ mod tests {
             "  apiVersion: v1\n  kind: List\n  items: []\n",
             "- apiVersion: v1\n  kind: Pod\n",
             "{\n\t\"apiVersion\": \"v1\",\n\t\"kind\": \"Pod\"\n}\n",
-            r#"{"apiVersion":"v1","kind":"Pod"}"#,
         ] {
             let errors = parse_description(Path::new("web.yaml"), text).expect_err(text);
             assert_eq!(errors.errors.len(), 1, "{errors}");

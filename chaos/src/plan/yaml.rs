@@ -224,9 +224,6 @@ fn read_with_tags(
     let start = span(file, 1, 1);
     let mut root = slot?.into_node(start);
     fill_spans(&mut root, start);
-    if kubernetes::reject_object(|key| Some(root.value_of(key)?.span), errors) {
-        return None;
-    }
     // The tree is sound despite these errors, and `source_of` needs it for plans that earlier releases accepted.
     confusables::report(&root, errors);
     Some(root)

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use memchr::memmem::Finder;
 
 /// Signatures that are long enough to be trusted at any offset, as in a recording of a server's writes.
-const SIGNATURES: [&[u8]; 14] = [
+const SIGNATURES: [&[u8]; 15] = [
     b"\x1f\x8b\x08\x00",   // gzip
     b"\x1f\x8b\x08\x08",   // gzip, with a file name
     b"\x28\xb5\x2f\xfd",   // Zstandard
@@ -22,10 +22,11 @@ const SIGNATURES: [&[u8]; 14] = [
     b"ustar\x0000",        // POSIX tar
     b"ustar  \x00",        // GNU tar
     b"PGDMP\x01",          // pg_dump's custom format
+    b"TABLE sqlar(",       // an SQLite archive
 ];
 
 /// Signatures that count only at the start of a file.
-const HEADERS: [&[u8]; 19] = [
+const HEADERS: [&[u8]; 16] = [
     b"\x1f\x8b", // gzip
     b"\x1f\x9d", // compress
     b"\x78\x01", // zlib, by compression level
@@ -34,17 +35,14 @@ const HEADERS: [&[u8]; 19] = [
     b"\x78\xda",
     b"\x5d\x00\x00\x80\x00", // LZMA
     b"\x02\x21\x4c\x18",     // legacy LZ4
-    b"LZIP\x01",
     b"\x89LZO",
     b"070701", // cpio
     b"070707",
     b"!<arch>\n",
-    b"hsqs",     // SquashFS
-    b"PAR1",     // Parquet
-    b"Obj\x01",  // Avro
-    b"REDIS00",  // RDB, which compresses each long string
-    b"VALKEY0",  // RDB
-    b"Salted__", // `openssl enc`
+    b"PAR1",    // Parquet
+    b"Obj\x01", // Avro
+    b"REDIS00", // RDB, which compresses each long string
+    b"VALKEY0", // RDB
 ];
 
 /// Bounds on the sample that is tested for randomness. In a smaller one, any bytes may be distinct.

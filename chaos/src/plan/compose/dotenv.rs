@@ -5,12 +5,14 @@ use std::path::Path;
 
 use super::limits::Budget;
 use super::secrets::read_regular;
-use super::variables::parse_env_file;
+use super::variables::{EnvFileError, parse_env_file};
 use crate::passwords::{is_secret_variable, passwords_in, passwords_in_source};
 use crate::plan::files::MAX_FILE_BYTES;
 
 /// Values that set a switch or stand for no password, as in `MAIL_PASSWORD=null`.
 const KEYWORDS: [&str; 9] = ["", "0", "1", "true", "false", "yes", "no", "null", "none"];
+
+const MIN_PASSWORD_BYTES: usize = 5;
 
 /// The passwords in the `.env` of a directory.
 ///
@@ -20,12 +22,16 @@ pub fn dotenv_passwords(dir: &Path) -> BTreeSet<String> {
     let bytes = read_regular(&dir.join(".env"), MAX_FILE_BYTES).unwrap_or_default();
     let text = paxosctl_text::decode(bytes).unwrap_or_else(|error| error.text);
     let mut variables = BTreeMap::new();
-    // After an error, `variables` has those that precede it.
-    let _ = parse_env_file(&text, &|_| None, &mut variables, &Budget::default());
+    let (mut rest, budget) = (text.as_str(), Budget::default());
+    while let Err((line, EnvFileError::Invalid(_))) =
+        parse_env_file(rest, &|_| None, &mut variables, &budget)
+    {
+        rest = rest.splitn(line + 1, '\n').nth(line).unwrap_or_default();
+    }
     let mut found = BTreeSet::new();
     for (name, value) in variables {
         found.extend(passwords_in(&value));
-        found.extend(is_secret_variable(&name, &value).then_some(value));
+        found.extend(is_password(&name, &value).then_some(value));
     }
     let lines = text.split(['\n', '\r']).map(str::trim_start);
     let settings = lines.filter(|line| !line.starts_with('#'));
@@ -36,6 +42,22 @@ pub fn dotenv_passwords(dir: &Path) -> BTreeSet<String> {
         !KEYWORDS.contains(&&*value.trim().to_lowercase()) && first_word != Some("#")
     });
     found
+}
+
+/// A `.env` exists to hold secrets, so more names count than elsewhere: `SECRET_KEY_BASE`, `PASSWORD_DB`, `DBPASS`. Such
+/// a name may also be that of a limit, a file or a page.
+fn is_password(name: &str, value: &str) -> bool {
+    let name = name.to_uppercase();
+    let is_named = name.split(['_', '.', '-']).any(|word| {
+        ["PASS", "PASSWD", "PASSWORD", "SECRET"]
+            .iter()
+            .any(|end| word.ends_with(end))
+    });
+    let is_setting = value.len() < MIN_PASSWORD_BYTES
+        || value.parse::<u32>().is_ok()
+        || value.starts_with(['/', '.'])
+        || value.contains("://");
+    is_secret_variable(&name, value) || (is_named && !is_setting)
 }
 
 #[cfg(test)]
@@ -56,6 +78,8 @@ mod tests {
             (b"DB_PASSWORD=literal$dollar", "literal$dollar"),
             (b"URL=postgres://app:in-a-url@db/app\r\n", "in-a-url"),
             (b"set -a\nAPI_KEY=after-a-command", "after-a-command"),
+            (b"set -e\nSECRET_KEY_BASE=of-rails", "of-rails"),
+            (b"DBPASS=one-word", "one-word"),
             (b"# caf\xe9\nDB_PASS=after-latin-1", "after-latin-1"),
             (b"TLS_KEY=\"first line\nsecond\"", "first line\nsecond"),
         ] {
@@ -66,7 +90,8 @@ mod tests {
     #[test]
     fn other_settings_are_not_passwords() {
         let text = b"LEVEL=debug\nMAIL_PASSWORD=null\nSHOW_PASSWORD=False\nDB_PASSWORD=\n\
-                     OLD_PASSWORD= # unset\n# NEW_PASSWORD=example\nURL=http://db:80/";
+                     OLD_PASSWORD= # unset\n# NEW_PASSWORD=example\nURL=http://db:80/\n\
+                     PASSWORD_TTL=86400\nPASSWORD_FILE=/run/db\nPASSWORD_PAGE=https://h/reset";
         assert_eq!(passwords(text), BTreeSet::new());
     }
 }
