@@ -53,7 +53,7 @@ impl Transcript {
         if self.unwritten.last().is_some_and(|byte| *byte != b'\n') {
             self.unwritten.push(b'\n');
         }
-        self.unwritten.extend(last_line.bytes().chain([b'\n']));
+        self.unwritten.extend(last_line.bytes().chain(*b"\n"));
         self.log.write(&self.unwritten);
     }
 }
