@@ -70,3 +70,53 @@ fn aliases_need_no_image() {
     workdir.write_file("plan.yaml", &plan);
     workdir.run(&["run", "plan.yaml"]).expect_code(0);
 }
+
+#[apply(fast!)]
+fn a_fault_can_name_a_compose_service() {
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "compose.yaml",
+        "services:\n  front: {image: kv, hostname: gate}\n  back: {image: kv, deploy: {replicas: 2}}\n",
+    );
+    let validate = |fault: &str| {
+        let plan = format!(
+            "version: 1
+system: {{compose: compose.yaml, servers: [front, back], clients: {{speaks: redis}}, workloads: [set]}}
+traffic: [{{at: 0s, for: 3s, load: {{clients: 1}}}}]
+faults: [{{at: 1s, {fault}}}]
+"
+        );
+        workdir.write_file("plan.yaml", &plan);
+        workdir.run(&["validate", "plan.yaml"])
+    };
+    validate("restart: front").expect_code(0);
+    validate("restart: side").expect_code(2);
+    // A server cannot be on both sides of a partition.
+    for (server, code) in [("s1", 0), ("s2", 2), ("s3", 2)] {
+        validate(&format!("for: 1s, partition: 'back | {server}'")).expect_code(code);
+    }
+}
+
+#[apply(simulated!)]
+fn a_check_that_waits_for_a_dead_server_does_not_blame_the_load() {
+    require(&[Need::Hosts, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "plan.yaml",
+        r#"version: 1
+system:
+  roles:
+    kv: {count: 1, start: "redis-server --protected-mode no", ready: {tcp: 6379}}
+    worker: {count: 1, start: "sh -c 'test ! -e used && touch used && echo up && exec sleep 1000'", ready: {prints: up}}
+  load: "redis-cli -e -h {kv.ip} ping"
+  checks: "redis-cli -e -h {kv.ip} ping"
+traffic: [{at: 0s, for: 1s, load: {clients: 1, rate: 10/s}}]
+faults: [{at: 200ms, kill: worker, restart_after: 100ms}]
+settle: 1s
+"#,
+    );
+    let run = workdir.run(&["run", "plan.yaml"]);
+    let report = &run.expect_code(1).stdout;
+    assert!(report.contains("not all servers were ready"), "{report}");
+    assert!(!report.contains("load-ineffective"), "{report}");
+}

@@ -173,10 +173,16 @@ fn single_selector(piece: SpannedStr, names: &NodeNames) -> Result<NodeSelector,
     // `s1/redis`: the process name is checked against the description elsewhere.
     let node = token.split_once('/').map_or(token, |(server, _)| server);
     let server = names.is_server(node).then(|| token.to_owned());
-    match server.or_else(|| names.client(piece.text).cloned()) {
-        Some(node) => Ok(NodeSelector::Named(vec![node])),
-        None => Err(names.unknown(piece, token)),
+    if let Some(node) = server.or_else(|| names.client(piece.text).cloned()) {
+        return Ok(NodeSelector::Named(vec![node]));
     }
+    let services = names.layout.services.iter();
+    let replicas = services.filter(|(_, service)| service == piece.text);
+    let replicas = Vec::from_iter(replicas.map(|(server, _)| server.clone()));
+    if replicas.is_empty() {
+        return Err(names.unknown(piece, token));
+    }
+    Ok(NodeSelector::Named(replicas))
 }
 
 fn function_selector(
@@ -391,19 +397,23 @@ fn members(
             }
         };
         // Compare canonical forms.
-        let label = match &member {
-            GroupMember::Nodes(NodeSelector::Named(names)) => names.concat(),
-            other => other.to_string(),
+        let labels = match &member {
+            GroupMember::Nodes(NodeSelector::Named(names)) => names.clone(),
+            other => vec![other.to_string()],
         };
         // A keyword for a whole set overlaps every name in the set.
-        let clash = seen.iter().find(|earlier| {
-            **earlier == label || covers(earlier, &label, names) || covers(&label, earlier, names)
+        let clash = labels.iter().find_map(|label| {
+            seen.iter().find_map(|earlier| {
+                if earlier == label || covers(earlier, label, names) {
+                    return Some(label);
+                }
+                covers(label, earlier, names).then_some(earlier)
+            })
         });
         match clash {
-            Some(earlier) if covers(earlier, &label, names) => parse_errors.push(again(&label)),
-            Some(earlier) => parse_errors.push(again(&earlier.clone())),
+            Some(repeated) => parse_errors.push(again(repeated)),
             None => {
-                seen.push(label);
+                seen.extend(labels);
                 members.push(member);
             }
         }

@@ -39,6 +39,8 @@ pub struct Layout {
     pub groups: Vec<Group>,
     /// The sidecars that keep running.
     pub sidecars: Vec<String>,
+    /// Each server that runs a Compose service, and the name of that service.
+    pub services: Vec<(String, String)>,
     /// Whether the description declares roles, shards or a tolerance. Otherwise all servers form one majority quorum.
     pub is_structured: bool,
     /// Whether a probe can name the leader of a key.
@@ -156,7 +158,12 @@ impl Description {
         let mut roles = self.server_groups.clone();
         let sidecars = self.sidecars.iter();
         let lasting = sidecars.filter(|(_, sidecar)| sidecar.runs != Some(SidecarLifetime::Once));
+        let service = |server: &String| {
+            let name = self.only.get(server)?.options.service.clone()?;
+            Some((server.clone(), name))
+        };
         let mut layout = Layout {
+            services: servers.iter().filter_map(service).collect(),
             sidecars: lasting.map(|(name, _)| name.clone()).collect(),
             is_structured: roles.iter().any(Role::is_structured),
             has_key_leaders: self.has_leader_per_key(),

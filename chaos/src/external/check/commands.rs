@@ -106,6 +106,9 @@ fn check(context: &Context, tally: &CommandTally) -> CheckResult {
         if tally.has_final_attempt {
             let text = format!("its last attempt decided nothing{}", last_error(tally));
             findings.undecided(ReasonCode::CommandUndecided, text);
+        } else if has_load_recovered(context) {
+            let text = "it was not run after the faults, because not all servers were ready";
+            findings.undecided(ReasonCode::CommandUndecided, text.to_owned());
         } else {
             let text = "it was not run after the faults, because the load had not succeeded";
             findings.undecided(ReasonCode::LoadIneffective, text.to_owned());
@@ -123,6 +126,14 @@ fn check(context: &Context, tally: &CommandTally) -> CheckResult {
         check.evidence.clone_from(&damage.summary);
     }
     named(check, &name)
+}
+
+fn has_load_recovered(context: &Context) -> bool {
+    tallies(context).all(|tally| match tally.role {
+        CommandRole::Load => tally.has_final_success,
+        CommandRole::LongLoad => summary(context).is_some_and(|all| all.answered_us.is_some()),
+        _ => true,
+    })
 }
 
 fn named(mut check: CheckResult, name: &str) -> CheckResult {
