@@ -1,5 +1,7 @@
 //! Keeps the restart of a long load from deciding a verdict. docs/design/load-restarts.md gives the rules.
 
+use std::collections::BTreeSet;
+
 use paxosctl_text::{count, sanitize};
 
 use super::commands::{last_error, summary};
@@ -8,7 +10,7 @@ use crate::check::Findings;
 use crate::saved::record::{CommandTally, ControlResult, LoadRestarts};
 use crate::saved::result::{CheckId, CheckResult, ReasonCode};
 
-const ADVICE: &str = "make the load repeatable: let it append to its files as it goes, use new keys in each instance, and reset nothing when it starts (`pgbench -n`)";
+const ADVICE: &str = "keep the load repeatable: let it append to its files as it goes, use new keys in each instance, and reset nothing when it starts (`pgbench -n`)";
 
 fn restarts<'a>(context: &'a Context) -> Option<&'a LoadRestarts> {
     summary(context)?.restarts.as_ref()
@@ -31,7 +33,7 @@ pub(super) fn check(context: &Context, tally: &CommandTally) -> Option<CheckResu
     let overwritten = restarts(context)?.overwritten.get(&tally.name);
     let cause = match (control, overwritten) {
         (_, Some(file)) if has_passed => Some(format!(
-            "it reads {}, which a restart of the load overwrote before a check had seen it",
+            "it reads {}, which replaced results that a restart of the load destroyed before a check had seen them",
             sanitize(file)
         )),
         (Some(ControlResult::Failed), _) if has_passed => None,
@@ -79,7 +81,13 @@ pub(super) fn note(context: &Context) -> Option<String> {
             Some(ControlResult::Undecided) | None => continue,
         };
     }
-    if tallies().any(|tally| is_excused(context, tally)) {
+    let instances = &restarts(context)?.instances;
+    let is_unchecked =
+        BTreeSet::from_iter(instances.iter().map(|own| &own.name)).len() < instances.len();
+    if is_unchecked {
+        note += "; the final checks did not see the system before an earlier restart, which hides a loss if the load resets or rewrites its data";
+    }
+    if is_unchecked || tallies().any(|tally| is_excused(context, tally)) {
         note += &format!("; {ADVICE}");
     }
     Some(note)

@@ -1,7 +1,8 @@
 //! Finds the files whose contents the restart of a long load has destroyed, and the checks that read them.
 //!
 //! A file is overwritten if its earlier contents are no prefix of its present ones, and the restarted load has not read it first. A load
-//! that reads its state before it replaces it carries that state forward.
+//! that reads its state before it replaces it carries that state forward. A file that is removed counts as overwritten by
+//! the new files in its directory.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,8 @@ pub(super) struct Overwrites {
     latest: Option<Baseline>,
     /// The overwritten files, each with the checks that have not seen its earlier contents.
     lost: BTreeMap<FileId, BTreeSet<usize>>,
+    /// The directories from which a restart has removed a file, with the checks that have not seen it.
+    cleared_dirs: BTreeMap<FileId, BTreeSet<usize>>,
     /// The reads of the final check that is running.
     check_reads: Option<FirstAccess>,
 }
@@ -61,14 +64,22 @@ impl Overwrites {
         let Some(baseline) = self.latest.take() else {
             return;
         };
-        let carried = baseline.reads.read_files();
-        for (file, length, sum) in baseline.files {
-            // A check cannot read a file that is gone.
-            let is_replaced =
-                checksum(&path_of(&file, dirs), length).is_ok_and(|now| now != Some(sum));
-            if is_replaced && !carried.contains(&file) {
-                let checks = self.lost.entry(file).or_default();
-                checks.extend(&baseline.uninformed_checks);
+        let (carried, checks) = (baseline.reads.read_files(), &baseline.uninformed_checks);
+        for (file, length, sum) in &baseline.files {
+            let uninformed = match checksum(&path_of(file, dirs), *length) {
+                _ if carried.contains(file) => continue,
+                Ok(now) if now == Some(*sum) => continue,
+                Ok(_) => self.lost.entry(file.clone()),
+                Err(_) => self.cleared_dirs.entry(parent_of(file)),
+            };
+            uninformed.or_default().extend(checks);
+        }
+        let earlier = BTreeSet::from_iter(baseline.files.iter().map(|(file, ..)| file));
+        for (file, _) in list_files(dirs) {
+            if let Some(checks) = self.cleared_dirs.get(&parent_of(&file))
+                && !earlier.contains(&file)
+            {
+                self.lost.entry(file).or_default().extend(checks);
             }
         }
     }
@@ -95,6 +106,10 @@ impl Overwrites {
             .or_else(|| reads.read_files().pop_first());
         file.map(|(_, path)| path)
     }
+}
+
+fn parent_of((dir, path): &FileId) -> FileId {
+    (*dir, path.parent().unwrap_or(path).to_owned())
 }
 
 fn path_of((dir, path): &FileId, dirs: &[StateDir]) -> PathBuf {
