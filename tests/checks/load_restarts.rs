@@ -147,6 +147,19 @@ fn a_load_that_reports_only_at_its_end_does_not_accuse() {
 
 #[apply(costly!)]
 #[apply(simulated!)]
+fn the_control_lets_the_load_run_its_exit_handler() {
+    let load = Load {
+        at_start: "redis-cli -e -h $1 del items; trap 'printf \"%s\\n\" $all >>confirmed' EXIT",
+        after_each: "all=\"$all $item\"",
+        ..REPEATABLE
+    };
+    let output = load.run(DURABLE, STORED_ONCE, KILL);
+    let result = &output.expect_code(0).stdout;
+    assert!(result.contains("does not count"), "{result}");
+}
+
+#[apply(costly!)]
+#[apply(simulated!)]
 fn a_load_that_cannot_start_twice_does_not_prevent_a_pass() {
     let load = Load {
         at_start: "[ $(redis-cli -h $1 setnx schema 1) = 1 ]",

@@ -98,6 +98,14 @@ fn files_beside_the_scripts_of_a_node_survive_its_power_loss() {
 }
 
 #[apply(simulated!)]
+fn the_setup_may_build_the_program_of_a_command() {
+    let (workdir, setup) = (fixture(), "setup: cp {here}/counted {here}/built");
+    let built = CHECK.replace("./counted", "./built");
+    run(&workdir, DURABLE, &[setup, LOAD, &built], "").expect_code(0);
+    run(&workdir, DURABLE, &["setup: 'true'", LOAD, &built], "").expect_code(3);
+}
+
+#[apply(simulated!)]
 fn only_the_background_processes_of_the_setup_reach_the_checks() {
     let workdir = fixture();
     let daemon = "#!/bin/sh\nwhile echo \"$1 is alive\"; do echo >>$1; sleep 0.1; done &\n";

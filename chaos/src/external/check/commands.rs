@@ -244,7 +244,7 @@ fn shortfall(context: &Context, summary: &CommandSummary) -> Option<(ReasonCode,
             }
             _ if tally.has_final_success || load_restarts::is_excused(context, tally) => {}
             _ if tally.role == CommandRole::LongLoad => {
-                let (error, advice) = (last_error(tally), load_restarts::advice(context));
+                let (error, advice) = (last_error(tally), load_restarts::advice(context, tally));
                 let text = format!("the load command {name} kept failing{error}{advice}");
                 return Some((ReasonCode::LoadIneffective, text));
             }
@@ -265,8 +265,9 @@ fn shortfall(context: &Context, summary: &CommandSummary) -> Option<(ReasonCode,
     if loads.is_empty() && !is_template {
         return None;
     }
-    let error =
-        long.map_or(String::new(), |tally| last_error(tally)) + &load_restarts::advice(context);
+    let error = long.map_or(String::new(), |tally| {
+        last_error(tally) + &load_restarts::advice(context, tally)
+    });
     if long.is_none() && !is_template {
         let text = "the load commands succeeded, but sent nothing to the system".to_owned();
         let is_idle = summary.is_traffic_observed && !summary.has_reached_system;

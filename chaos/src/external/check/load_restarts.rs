@@ -10,7 +10,7 @@ use crate::check::Findings;
 use crate::saved::record::{CommandTally, ControlResult, LoadRestarts};
 use crate::saved::result::{CheckId, CheckResult, ReasonCode};
 
-const ADVICE: &str = "keep the load repeatable: let it append to its files as it goes, use new keys in each instance, and reset nothing when it starts (`pgbench -n`)";
+const ADVICE: &str = "keep the load and the checks repeatable: let the load append to its files as it goes, use new keys in each instance, and reset nothing when it starts (`pgbench -n`)";
 
 fn restarts<'a>(context: &'a Context) -> Option<&'a LoadRestarts> {
     summary(context)?.restarts.as_ref()
@@ -53,11 +53,13 @@ pub(super) fn check(context: &Context, tally: &CommandTally) -> Option<CheckResu
     Some(findings.finish(tally.successes, evidence))
 }
 
-/// The end of the message on a long load that keeps failing.
-pub(super) fn advice(context: &Context) -> String {
-    restarts(context).map_or(String::new(), |_| {
-        format!("; if its restart is the cause, {ADVICE}")
-    })
+/// The end of the message on a long load that has not served after the faults.
+pub(super) fn advice(context: &Context, tally: &CommandTally) -> String {
+    match (restarts(context), control(context, tally)) {
+        (None, _) => String::new(),
+        (_, Some(ControlResult::Passed)) => ", which it does not after the same restart without faults, so the system may not have recovered; a long load's exit code is no violation: add a short load command, which `settled` judges".to_owned(),
+        _ => format!("; if its restart is the cause, {ADVICE}"),
+    }
 }
 
 /// The note on the restarts, with the failures that a control has explained or confirmed.

@@ -29,8 +29,18 @@ pub struct LoadInstance {
     /// The value of `{seconds}`.
     pub seconds: u64,
     pub lasted_us: u64,
-    /// Whether a fault or a timeout ended it. Otherwise it exited.
-    pub was_killed: bool,
+    pub ending: LoadEnding,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LoadEnding {
+    /// It exited with an error.
+    Failed,
+    /// A fault or a timeout ended it.
+    Killed,
+    /// It finished, or was interrupted after the recovery.
+    Stopped,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -29,7 +29,7 @@ pub use clock_gaps::ClockGaps;
 pub use commands::{CommandFailure, CommandSummary, CommandTally, FailureKind};
 pub(crate) use digests::NO_REPLICA;
 pub use digests::{Digests, ShardDigests};
-pub use load_restarts::{ControlResult, LoadInstance, LoadRestarts};
+pub use load_restarts::{ControlResult, LoadEnding, LoadInstance, LoadRestarts};
 pub use occurrence::Occurrence;
 pub use outside::{Fate, OutsideData};
 pub(crate) use resources::EDGE_SAMPLES;

@@ -20,6 +20,7 @@ mod workspace;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -163,7 +164,6 @@ impl Commands {
             }
         }
         for (place, command) in placed {
-            check_program(&command, &place, nodes)?;
             self.entries.push(Entry {
                 tally: CommandTally {
                     name: command.name.clone(),
@@ -187,6 +187,35 @@ impl Commands {
         self.records_operations = plan.workload.spec().runs_commands;
         self.planned_end = schedule::timeline(plan).ends_at;
         self.observe_load_hosts(nodes);
+        if self.select(|role| *role == CommandRole::Setup).is_empty() {
+            self.check_programs(nodes)?;
+        }
+        Ok(())
+    }
+
+    /// Refuses a file of this machine that cannot be executed, before the run spends its time. Call it after the setup, which may build it.
+    ///
+    /// # Errors
+    /// Names the first such command.
+    pub fn check_programs(&self, nodes: &Nodes) -> Result<(), StartError> {
+        for Entry { command, place, .. } in &self.entries {
+            let program = command.run.0.first().map_or("", String::as_str);
+            let file = (nodes.description()).program(program.trim_start_matches("{here}/"));
+            let is_file = program.contains('/') && !file.contains('{') && !place.is_in_image;
+            let mut hosts = self.hosts.iter().chain(nodes.all());
+            let is_built = hosts
+                .any(|host| host.name == place.host && is_program(&workspace::reach(host, &file)));
+            if is_file
+                && command.role != CommandRole::Setup
+                && !is_built
+                && !is_program(Path::new(&file))
+            {
+                return Err(StartError::Description(format!(
+                    "the command {} cannot start, which is a fault of the test, not of the system: {file} is missing or not executable",
+                    command.name
+                )));
+            }
+        }
         Ok(())
     }
 
@@ -220,20 +249,4 @@ impl Commands {
             self.note_disk_faults(faults);
         }
     }
-}
-
-/// Refuses a file of this machine that cannot be executed, before the run spends its time.
-fn check_program(command: &TestCommand, place: &Place, nodes: &Nodes) -> Result<(), StartError> {
-    let program = command.run.0.first().map_or("", String::as_str);
-    let file = nodes
-        .description()
-        .program(program.trim_start_matches("{here}/"));
-    let is_file = program.contains('/') && !file.contains('{') && !place.is_in_image;
-    if !is_file || is_program(&nodes.description().here.join(&file)) {
-        return Ok(());
-    }
-    Err(StartError::Description(format!(
-        "the command {} cannot start, which is a fault of the test, not of the system: {file} is missing or not executable",
-        command.name
-    )))
 }

@@ -5,9 +5,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use paxosctl_engine::saved::history::micros;
-use paxosctl_engine::saved::record::{ControlResult, FailureKind, LoadInstance, LoadRestarts};
+use paxosctl_engine::saved::record::{
+    ControlResult, FailureKind, LoadEnding, LoadInstance, LoadRestarts,
+};
 use paxosctl_engine::system::CommandRole;
 use paxosctl_hosts::internal::ROOTFS;
+use paxosctl_hosts::{LinkFault, LinkRules, Rule};
 use paxosctl_text::message;
 
 use super::execution::{Attempt, EndedExecution, Ending, STEADY_TIME};
@@ -20,6 +23,8 @@ use crate::clock::monotonic;
 
 /// A replayed instance runs for up to this much longer than the original, so that it gets at least as far.
 const REPLAY_MARGIN: Duration = Duration::from_secs(1);
+/// A replayed instance that outlasts the loss of its connections by this time is interrupted.
+const DISCONNECT_TIME: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct Restarts {
@@ -36,6 +41,8 @@ pub(super) struct Restarts {
     overwrites: Overwrites,
     /// In a control, the instances that are yet to be replayed, by their entries.
     replay: Option<BTreeMap<usize, VecDeque<LoadInstance>>>,
+    /// In a control, the hosts whose connections are reset and refused.
+    disconnected: BTreeSet<String>,
 }
 
 impl Commands {
@@ -135,24 +142,44 @@ impl Commands {
         self.launch(index, attempt, nodes, journal);
     }
 
-    /// Ends the replayed instances whose time is over. SIGINT stands for the error with which the original exited.
+    /// Ends the replayed instances whose time is over. One whose original exited with an error loses its connections, so that it takes
+    /// the same path: a signal would skip its exit handlers and drop its buffered output.
     pub(super) fn end_replayed_instances(&mut self, nodes: &mut Nodes) {
+        let (now, mut disconnected) = (monotonic(), BTreeSet::new());
         for index in 0..self.running.len() {
             let execution = &mut self.running[index];
             let Some(original) = &execution.attempt.replayed else {
                 continue;
             };
             let lasted = Duration::from_micros(original.lasted_us);
-            if execution.is_interrupted
-                || monotonic() < execution.began + lasted + lasted.min(REPLAY_MARGIN)
-            {
+            let due = execution.began + lasted + lasted.min(REPLAY_MARGIN);
+            if execution.is_interrupted || now < due {
                 continue;
             }
-            if original.was_killed {
-                execution.cut_at = Some(Duration::ZERO);
-            } else {
-                self.interrupt_command(index, nodes);
+            let host = &self.entries[execution.entry].place.host;
+            let may_disconnect =
+                now < due + DISCONNECT_TIME && self.hosts.iter().any(|own| own.name == *host);
+            match original.ending {
+                LoadEnding::Killed => execution.cut_at = Some(Duration::ZERO),
+                LoadEnding::Failed if may_disconnect => disconnected.extend([host.clone()]),
+                LoadEnding::Failed | LoadEnding::Stopped => self.interrupt_command(index, nodes),
             }
+        }
+        if disconnected != self.restarts.disconnected {
+            let rules = disconnected.iter().flat_map(|host| {
+                [("reset", LinkFault::Reset), ("refuse", LinkFault::Refuse)]
+                    .map(|(id, fault)| Rule::new(&format!("{id} {host}"), host, "*", fault))
+            });
+            let table = LinkRules {
+                rules: rules.collect(),
+                ..LinkRules::default()
+            };
+            // A control has no other rules.
+            nodes
+                .network()
+                .set_links(table)
+                .expect("the rules are valid");
+            self.restarts.disconnected = disconnected;
         }
     }
 
@@ -178,7 +205,11 @@ impl Commands {
                 name: name.clone(),
                 seconds: ended.attempt.seconds.unwrap_or_default(),
                 lasted_us: micros(monotonic() - ended.began),
-                was_killed: matches!(ended.ending, Ending::Cut(_)),
+                ending: match &ended.ending {
+                    Ending::Cut(_) => LoadEnding::Killed,
+                    Ending::Exited(status) if !status.is_success() => LoadEnding::Failed,
+                    _ => LoadEnding::Stopped,
+                },
             });
         }
     }

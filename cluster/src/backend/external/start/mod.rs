@@ -79,6 +79,7 @@ impl ExternalBackend {
         if disks == InitialData::Empty {
             cluster.run_once_ready(progress)?;
             cluster.run_setup(progress)?;
+            cluster.commands.check_programs(&cluster.nodes)?;
         }
         for name in &plan.cluster.clients {
             cluster.clients.join(name, 1, &cluster.nodes)?;
