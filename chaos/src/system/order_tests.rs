@@ -44,6 +44,22 @@ fn a_restart_waits_for_indirect_dependencies_of_the_same_fault_but_not_for_peers
 }
 
 #[test]
+fn compose_services_are_peers_only_if_they_are_copies_of_one_program() {
+    let order = order(
+        "servers: {count: 5, image: kv}
+only:
+  s1: {service: kv1, start: kv --first}
+  s2: {service: kv-b, image: newer, after: s1}
+  s3: {service: spare, start: kv --first, after: s1}
+  s4: {service: web, image: web, after: s1}
+  s5: {service: worker, start: work, after: s1}",
+    );
+    let all = names("s1 s2 s3 s4 s5");
+    let waiting = (all.iter()).filter(|node| !order.restart_after(node, &all).is_empty());
+    assert_eq!(Vec::from_iter(waiting), ["s4", "s5"]);
+}
+
+#[test]
 fn the_final_stop_takes_dependants_first_and_else_the_last_written() {
     let steps = |keys, running| {
         let steps = order(keys).final_stop(&names(running)).into_iter();
