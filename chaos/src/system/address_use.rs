@@ -20,6 +20,16 @@ fn texts_of(spec: ServerSpec) -> Vec<String> {
         .collect()
 }
 
+/// Whether a node is given a name, an address or a port for its callers, whose scripts and images cannot be searched.
+fn declares_address(spec: &ServerSpec) -> bool {
+    let (container, options) = (&spec.container, &spec.options);
+    !container.names.is_empty()
+        || container.hostname.is_some()
+        || container.address.is_some()
+        || !options.extra_addresses.is_empty()
+        || !options.publish.is_empty()
+}
+
 impl Description {
     /// Whether a server need not listen to be ready: it has no `ready`, and no command, client, sidecar or other role uses an
     /// address of its role.
@@ -39,11 +49,6 @@ impl Description {
         let servers = layout.roles.iter().flat_map(|group| &group.servers);
         let servers = Vec::from_iter(servers.map(host));
         let members = layout.find(role).map_or(&[][..], |group| &group.servers);
-        let mut names = members.to_vec();
-        for member in members {
-            let container = self.server_spec(member).container;
-            names.extend(container.names.into_iter().chain(container.hostname));
-        }
         let uses = |node: &Host, own: Option<&Host>, texts: &[String]| {
             let placeholders = Placeholders {
                 description: self,
@@ -64,7 +69,7 @@ impl Description {
             let mut expanded = texts.filter_map(|text| placeholders.expand(&text).ok());
             expanded.any(|text| {
                 let mut words = text.split(is_separator);
-                words.any(|word| names.iter().any(|name| name == word))
+                words.any(|word| members.iter().any(|name| name == word))
             })
         };
         let mut of_clients = self.client.0.clone();
@@ -79,7 +84,8 @@ impl Description {
         let sidecars = self.sidecars.keys().map(host);
         let others = servers.iter().filter(|own| !members.contains(&own.name));
         let mut others = others.cloned().chain(sidecars);
-        assigned.any(|own| uses(&client, Some(&own), &of_clients))
+        (members.iter()).any(|member| declares_address(&self.server_spec(member)))
+            || assigned.any(|own| uses(&client, Some(&own), &of_clients))
             || others.any(|node| uses(&node, None, &texts_of(self.server_spec(&node.name))))
     }
 }

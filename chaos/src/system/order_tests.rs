@@ -126,6 +126,8 @@ fn only_a_role_without_a_probe_or_a_caller_need_not_listen() {
         "checks: {run: check, env: {URL: 'http://s6/'}}",
         "servers: {env: {ALL: '{all}'}}\nlists: {all: {each: '{ip}'}}",
         "servers: {ready: {tcp: any}}",
+        "servers: {names: [api]}",
+        "servers: {publish: ['80']}",
     ] {
         assert!(!may_not_listen(keys), "{keys}");
     }
