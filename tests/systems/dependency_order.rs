@@ -124,7 +124,10 @@ fn processes_stop_last_written_first() {
     ready: [{{tcp: 7000}}, {{tcp: 7001}}]"
         )
     };
-    assert_passes(&server("flushes_to={ip}:7001"), "{at: 500ms, restart: s1}");
+    let restart = "{at: 200ms, restart: s1}";
+    assert_passes(&server("drains_for=1.1 flushes_to={ip}:7001"), restart);
+    // Only the restart can show this crash, which comes after the final stop's step.
+    assert_dies(&server("drains_for=1.1 buggy_stop"), restart, "KeyError");
     assert_dies(
         &server("buggy_stop"),
         "",

@@ -26,6 +26,7 @@ def answer(connection: socket.socket) -> None:
 
 
 def stop(*_: object) -> None:
+    time.sleep(float(options.get("drains_for", 0)))
     if "buggy_stop" in options:
         raise KeyError("buffer")
     if "flushes_to" in options:

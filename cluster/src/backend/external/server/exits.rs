@@ -38,6 +38,8 @@ impl Server {
     /// Collects exits, and returns the unexpected ones.
     pub fn pump(&mut self, map: &NodeMap) -> Vec<UnexpectedExit> {
         self.sandbox.collect_ends();
+        // Taken first, so that the earlier exit of the orphan's wrapper is known when the failure is judged.
+        let orphan_failure = self.take_orphan_failure();
         let mut unexpected = Vec::new();
         for index in 0..self.programs.len() {
             let running = &self.programs[index];
@@ -93,7 +95,7 @@ impl Server {
             running.ending != ExpectedExit::Unasked
                 && (running.ended.as_ref()).is_some_and(|status| *status != ExitStatus::Signal(9))
         };
-        if let Some(code) = self.sandbox.host.take_orphan_failure() {
+        if let Some(code) = orphan_failure {
             // Only the output tells whose orphan it was.
             for index in 0..self.programs.len() {
                 if self.shutdown_crashes.is_empty() && has_stopped(&self.programs[index]) {
@@ -151,12 +153,17 @@ impl Server {
             .map(ExitStatus::Signal)
     }
 
+    fn take_orphan_failure(&mut self) -> Option<i32> {
+        (self.sandbox.host.take_orphan_failure()).or(self.orphan_failure.take())
+    }
+
     /// Whether a process is left, or the next [`Server::pump`] has yet to record the crash of one.
     fn has_remains(&mut self) -> bool {
         let is_empty = self.sandbox.host.alive().is_empty();
         self.sandbox.collect_ends();
         self.orphan_crash = self.orphan_crash.or(self.sandbox.host.take_orphan_crash());
-        !is_empty || self.orphan_crash.is_some()
+        self.orphan_failure = self.take_orphan_failure();
+        !is_empty || self.orphan_crash.is_some() || self.orphan_failure.is_some()
     }
 
     /// Records a requested exit if it is a crash.

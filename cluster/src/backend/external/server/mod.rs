@@ -81,6 +81,8 @@ pub struct Server {
     child_evidence: BTreeMap<String, ChildEvidence>,
     /// The fatal signal of an orphan, until it is recorded.
     orphan_crash: Option<i32>,
+    /// The exit code of an orphan that failed, until it is recorded.
+    orphan_failure: Option<i32>,
     /// Remarks on its startup that have not been reported yet.
     pub notes: Vec<String>,
     /// In start order.
@@ -185,6 +187,7 @@ impl Server {
             child_evidence: BTreeMap::new(),
             faulty_since: None,
             orphan_crash: None,
+            orphan_failure: None,
             notes: Vec::new(),
             programs: Vec::new(),
             prepared: 0,

@@ -10,7 +10,7 @@ use paxosctl_sim::lineage::program_of;
 use super::{Server, ServerProcess};
 use crate::clock::monotonic;
 
-/// The longest wait for a process's exit before the next process, or the next server of the final stop, is asked to stop.
+/// The time that a process gets in the final stop, and that a grace period reserves for each process whose turn is yet to come.
 const STOP_STEP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A process's place in the shutdown of its server.
@@ -103,7 +103,12 @@ impl Server {
             process.ended.is_some() || process.is_daemon,
             Some(process.inner_pid),
         );
-        if monotonic() >= since + STOP_STEP_TIMEOUT {
+        let queued = self.programs.iter().filter(|own| !own.has_had_turn());
+        let deadline = match self.sandbox.kill_at() {
+            Some(kill_at) => kill_at.saturating_sub(STOP_STEP_TIMEOUT * queued.count() as u32),
+            None => since + STOP_STEP_TIMEOUT,
+        };
+        if monotonic() >= deadline {
             true
         } else if self.next_to_stop().is_none() {
             self.exit_status(None).is_some()
