@@ -77,6 +77,17 @@ fn the_restart_command_upgrades_a_running_cluster() {
 }
 
 #[apply(slow!)]
+fn a_compose_service_ends_with_its_main_process() {
+    let fixture = fixture("");
+    let compose = "services: {web: {image: ./2.tar, stop_grace_period: 1m, \
+                   command: [sh, -c, 'trap \"exit 0\" TERM; httpd -f -p 7000 & wait']}}";
+    fixture.workdir.write_file("compose.yaml", compose);
+    fixture.run_ok("up web.yaml -d");
+    let output = fixture.run_ok("stop s1");
+    assert!(output.contains("s1 (exit 0)"), "{output}");
+}
+
+#[apply(slow!)]
 fn a_compose_service_gets_its_grace_period() {
     let fixture = fixture("");
     let compose = "services: {web: {image: ./2.tar, stop_grace_period: 200ms, \

@@ -1,5 +1,6 @@
 //! A server's grace period and restart policy hold for the whole run.
 
+use paxosctl_engine::crash_report::ExitStatus;
 use serde_json::Value as Json;
 
 use crate::harness::{Need, require};
@@ -83,6 +84,8 @@ fn a_restart_policy_covers_orderly_exits_after_a_fault() {
         } else {
             let first = violations(&result).first().copied();
             assert_eq!(first, Some("nodes-alive"), "{policy}, {ending}: {result}");
+            let is_explained = result["notes"].to_string().contains("did not restart s2");
+            assert_eq!(is_explained, policy != "no", "{result}");
         }
     }
 }
@@ -98,6 +101,39 @@ fn a_restart_policy_does_not_pass_what_may_be_an_uncaught_exception() {
     let settings = "restart_policy: always, may_exit: giving up";
     let result = simulate(&script, settings, OUTAGE, "true");
     assert_eq!(result["verdict"], "pass", "{result}");
+}
+
+#[apply(fast!)]
+fn a_python_program_that_logs_its_exception_and_exits_has_not_crashed() {
+    require(&[Need::Program("python3")]);
+    for (handler, is_crash) in [
+        ("logging.exception('lost %s', 'it'); sys.exit(1)", false),
+        (
+            "logging.error('lost it', exc_info=True); sys.exit(1)",
+            false,
+        ),
+        ("traceback.print_exc(); sys.exit(2)", false),
+        ("logging.exception('lost it'); raise", true),
+        ("logging.exception('lost it'); {}['key']", true),
+        ("logging.error('lost it'); raise", true),
+        ("logging.exception('lost it'); os.abort()", true),
+    ] {
+        let workdir = Workdir::new();
+        let script = format!(
+            "import logging, os, sys, traceback\ntry:\n    raise OSError('lost it')\nexcept OSError:\n    {handler}\n"
+        );
+        let mut python = workdir.clean_command("python3");
+        let output = python.arg(workdir.write_file("w.py", &script)).output();
+        let output = output.expect("python3 starts");
+        let status = output
+            .status
+            .code()
+            .map_or(ExitStatus::Signal(6), ExitStatus::Code);
+        let printed = String::from_utf8_lossy(&output.stderr);
+        let lines = Vec::from_iter(printed.lines().map(str::to_owned));
+        let crash = status.crash_given_script(&lines, |file| std::fs::read_to_string(file).ok());
+        assert_eq!(crash.is_some(), is_crash, "{handler}: {printed}");
+    }
 }
 
 #[apply(slow!)]

@@ -62,6 +62,24 @@ impl ExitStatus {
             .or_else(|| shows_panic(self, output, MAX_LAST_LINES).then_some(Crash::Unclear))
     }
 
+    /// Like [`ExitStatus::crash`], unless the exit code or the script's text shows that a Python program has handled its exception.
+    pub fn crash_given_script(
+        &self,
+        output: &[String],
+        read_script: impl Fn(&str) -> Option<String>,
+    ) -> Option<Crash> {
+        let crash = self.crash(output)?;
+        let has_own_code =
+            matches!(self, ExitStatus::Code(code) if !python::UNCAUGHT_CODES.contains(code));
+        if !has_own_code && !python::is_logged(output, read_script) {
+            return Some(crash);
+        }
+        let others = output
+            .iter()
+            .filter(|line| !python::ends_with_heading(line));
+        self.crash(&Vec::from_iter(others.cloned()))
+    }
+
     /// Whether a process that was asked to stop has crashed, given its output since then. It has not if it died of the request.
     pub fn is_shutdown_crash(&self, output: &[String]) -> bool {
         let is_interrupted =

@@ -9,6 +9,11 @@ pub(super) const IN_MODULE: &str = "in <module>";
 pub(super) const IN_MAIN_MODULE: &str = "in _run_module_as_main";
 const GROUP_HEADING: &str = "  + Exception Group Traceback (";
 
+/// The exit codes after an uncaught exception: 120 if the interpreter also fails to flush its output.
+pub(super) const UNCAUGHT_CODES: [i32; 2] = [1, 120];
+/// A shorter text could occur in any line of a log.
+const MIN_LOGGED_TEXT: usize = 5;
+
 pub(super) const CRASH_MARKERS: &[&str] = &[HEADING, IN_MODULE, IN_MAIN_MODULE];
 
 pub(super) fn starts_fatal_error(line: &str) -> bool {
@@ -87,6 +92,41 @@ impl Traceback {
         shown.extend(frame.map(|line| (*line).to_owned()));
         shown
     }
+}
+
+/// Whether the last traceback was logged by the script in which it begins: the line above it has the text of one of that script's
+/// calls that log an exception. The report of an exception that is raised again follows the logged one instead.
+pub(super) fn is_logged(output: &[String], read_script: impl Fn(&str) -> Option<String>) -> bool {
+    let lines = Vec::from_iter(output.iter().map(String::as_str));
+    let Some(last) = Traceback::last(&lines) else {
+        return false;
+    };
+    let causes = std::iter::successors(last.cause(&lines), |effect| effect.cause(&lines));
+    let mut above = lines[..causes.last().unwrap_or(last).heading].iter().rev();
+    let message = above.next().unwrap_or(&"");
+    let file = lines
+        .get(last.heading + 1)
+        .and_then(|frame| frame.split('"').nth(1));
+    let script = file.and_then(read_script).unwrap_or_default();
+    !above.next().is_some_and(|line| is_indented(line))
+        && script
+            .lines()
+            .filter_map(logged_text)
+            .any(|text| message.contains(text))
+}
+
+/// The constant beginning of the message, if this line of a script logs an exception.
+fn logged_text(line: &str) -> Option<&str> {
+    let arguments = match line.split_once(".exception(") {
+        Some((_, arguments)) => arguments,
+        None => line.split_once("exc_info=")?.0.rsplit_once('(')?.1,
+    };
+    let text = arguments
+        .split(['"', '\''])
+        .nth(1)?
+        .split(['%', '{'])
+        .next()?;
+    (text.len() >= MIN_LOGGED_TEXT).then_some(text)
 }
 
 /// A line without the box that Python draws around the tracebacks of an exception group; `None` for the top or bottom of the box.

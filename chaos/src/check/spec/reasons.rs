@@ -122,7 +122,7 @@ reasons! {
     SearchLimit "search-limit" Possible "The checker reached a limit of its search."
         "Use more keys, fewer clients or a shorter load. For a history file, raise `--budget-seconds` if the time ran out.";
     UnclearExit "unclear-exit" Possible "A server that was being removed, or that its policy restarted, may have crashed."
-        "Read its log. If it exits that way by design, set `may_abort: true` in the action, or quote its last message in `may_exit`.";
+        "Read its log. If it exits that way by design, quote its last message in `may_exit`, or for a removal set `may_abort: true` in the action.";
     AssertionsUnread "assertions-unread" Excluded "Some of the system's assertions could not be read."
         "Make each process append whole, valid lines to the file in `ANTITHESIS_SDK_LOCAL_OUTPUT`.";
     FewCrashStates "few-crash-states" Possible "Too few crash states were tested in which a write must survive."

@@ -10,6 +10,8 @@ use crate::name::server_of;
 use crate::saved::history::{Phase, micros};
 use crate::saved::record::AllowedExit;
 use crate::saved::result::ReasonCode;
+use crate::system::RestartPolicy;
+use crate::under_test::ExitStatus;
 
 fn by_server<'a>(context: &'a Context) -> BTreeMap<&'a str, Vec<&'a AllowedExit>> {
     let mut exits = BTreeMap::<_, Vec<_>>::new();
@@ -123,5 +125,35 @@ pub(super) fn notes(context: &Context) -> Vec<String> {
             }));
         }
     }
+    notes.extend(unapplied_policy(context));
     notes
+}
+
+/// Says why a server's restart policy did not cover the first exit that violates `nodes-alive`.
+fn unapplied_policy(context: &Context) -> Option<String> {
+    let death = context.history.deaths.first()?;
+    let spec = (context.plan.system.description()?).server_spec(server_of(&death.node));
+    let policy = spec
+        .options
+        .restart_policy
+        .filter(|policy| *policy != RestartPolicy::No)?;
+    let (status, faults_us) = (
+        ExitStatus::parse(&death.status),
+        context.history.fault_intervals_us(),
+    );
+    let reason = if faults_us.iter().all(|fault| death.at_us < fault.0) {
+        "it covers no exit before the first fault"
+    } else if !policy.allows(!status.is_success(), 0) {
+        "it covers only failures"
+    } else if status.crash(&death.last_lines).is_some() {
+        "it covers no crash"
+    } else if !policy.allows(true, u32::MAX) {
+        "its restarts were used up"
+    } else {
+        return None;
+    };
+    Some(format!(
+        "the restart policy `{policy}` did not restart {}: {reason}",
+        sanitize(&death.node)
+    ))
 }

@@ -70,7 +70,9 @@ impl AllowedExits {
         let is_absent = nodes.is_absent(&nodes.server(index).name);
         let attempts = self.attempts.get(&exit.node).copied().unwrap_or(0);
         let policy = nodes.server(index).spec.options.restart_policy;
-        let crash = exit.status.crash(&exit.last_lines);
+        let crash = exit.status.crash_given_script(&exit.last_lines, |file| {
+            nodes.server(index).read_script(file)
+        });
         let is_by_policy = !exit.is_announced
             && nodes.map().has_had_fault
             && policy.is_some_and(|policy| policy.allows(!exit.status.is_success(), attempts))

@@ -77,15 +77,19 @@ impl Server {
     }
 
     fn is_unguarded(&self, frame: &Frame) -> bool {
-        let path = Path::new(&frame.file);
-        let script = match &self.rootfs {
+        let script = self.read_script(&frame.file);
+        script.is_some_and(|script| frame.is_unguarded(&script))
+    }
+
+    pub fn read_script(&self, file: &str) -> Option<String> {
+        let path = Path::new(file);
+        match &self.rootfs {
             Some(rootfs) => rootfs.read_script(path),
             None => path
                 .is_file()
                 .then(|| fs::read_to_string(path).ok())
                 .flatten(),
-        };
-        script.is_some_and(|script| frame.is_unguarded(&script))
+        }
     }
 
     /// Notes the failures of child processes since the last call, and returns their crashes.

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use nix::sys::signal::Signal;
 use paxosctl_engine::crash_report::{crash_markers, indent_uncaught_message};
 use paxosctl_engine::under_test::{ExitStatus, ExpectedExit};
 use paxosctl_hosts::ChildCrash;
@@ -63,6 +64,7 @@ impl Server {
                 unexpected.push(self.exit_record(index, status));
             } else {
                 self.note_shutdown(index, status);
+                self.end_container();
             }
         }
         let daemon = |running: &ServerProcess| running.is_daemon && running.ended.is_none();
@@ -164,6 +166,14 @@ impl Server {
         self.orphan_crash = self.orphan_crash.or(self.sandbox.host.take_orphan_crash());
         self.orphan_failure = self.take_orphan_failure();
         !is_empty || self.orphan_crash.is_some() || self.orphan_failure.is_some()
+    }
+
+    /// Kills the rest of a container whose main processes have stopped, as Docker does. The stop signal has not reached that rest.
+    fn end_container(&mut self) {
+        let has_stopped = self.programs.iter().all(|running| running.ended.is_some());
+        if has_stopped && self.rootfs.is_some() && self.spec.stop.is_some() {
+            self.sandbox.terminate(Signal::SIGKILL);
+        }
     }
 
     /// Records a requested exit if it is a crash.
