@@ -1,12 +1,15 @@
 //! Requires evidence that each restore brought data back, and reports which writes it was allowed to undo.
 
-use paxosctl_judge::workloads::OpKind;
+use std::collections::{BTreeMap, BTreeSet};
+
+use paxosctl_judge::workloads::{OpKind, Restore};
 use paxosctl_text::{count, timestamp};
 
 use super::context::Context;
 use crate::check::{EvidenceGap, Relevance};
 use crate::run::restores::completed;
 use crate::saved::result::ReasonCode::NoDataAcrossFault;
+use crate::workload::ModelExt;
 
 /// The gaps of a run in which the restore of an empty backup would not have shown.
 pub(super) fn gaps(context: &Context) -> Vec<EvidenceGap> {
@@ -36,8 +39,15 @@ pub(super) fn notes(context: &Context) -> Vec<String> {
         let operations = context.history.asked.operations.iter();
         let writes = operations
             .filter(|op| op.is_ok() && op.function != OpKind::Read && restore.overlaps(op));
+        let unverified = match overwritten_keys(context, &restore) {
+            0 => String::new(),
+            keys => format!(
+                "; {} could not be verified, because a write preceded the first read after it",
+                count(keys as u64, "register")
+            ),
+        };
         format!(
-            "{} was allowed to undo {}, from the start of its backup at {} until {}",
+            "{} was allowed to undo {}, from the start of its backup at {} until {}{unverified}",
             injection.describe(),
             count(writes.count() as u64, "acknowledged write"),
             timestamp(restore.backup_us),
@@ -45,4 +55,29 @@ pub(super) fn notes(context: &Context) -> Vec<String> {
         )
     });
     notes.collect()
+}
+
+/// The number of the plan's registers that the backup had to hold, and that were written after the restore before they were read.
+fn overwritten_keys(context: &Context, restore: &Restore) -> usize {
+    if !context.plan.workload.spec().checks.replaces_data {
+        return 0;
+    }
+    let (mut saved, mut overwritten) = (BTreeSet::new(), BTreeSet::new());
+    let mut first_reads_us = BTreeMap::new();
+    let operations = context.history.asked.operations.iter();
+    for op in operations.filter(|op| op.is_ok() && !context.is_probe(op)) {
+        if op.function == OpKind::Read {
+            if op.called_us > restore.ended_us {
+                let first_us = first_reads_us.entry(op.key).or_insert(op.returned_us);
+                *first_us = op.returned_us.min(*first_us);
+            }
+        } else if op.returned_us < restore.backup_us {
+            saved.insert(op.key);
+        } else if op.returned_us > restore.ended_us
+            && (first_reads_us.get(&op.key)).is_none_or(|read_us| op.called_us < *read_us)
+        {
+            overwritten.insert(op.key);
+        }
+    }
+    saved.intersection(&overwritten).count()
 }

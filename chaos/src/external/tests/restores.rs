@@ -179,6 +179,19 @@ fn a_restore_whose_data_was_never_read_is_inconclusive() {
 }
 
 #[test]
+fn a_note_counts_the_registers_that_were_overwritten_unread() {
+    for (write, is_noted) in [("290..360", true), ("370..380", false)] {
+        let script = format!(
+            "ann 10..20 write x 1\nann 30..40 write y 1\nann {write} write x 2\nbob 340..350 read x 1\n\
+             final 1000\nbob 1010..1020 read x 2\nbob 1030..1040 read y 1"
+        );
+        let result = restored(Model::Register, Claim::Linearizable, &script).check();
+        let notes = result.notes.join("\n");
+        assert_eq!(notes.contains("1 register could not"), is_noted, "{notes}");
+    }
+}
+
+#[test]
 fn restores_is_validated_and_written_back() {
     let error = |workload, faults: &str| parse(workload, faults).expect_err("an invalid plan");
     assert_eq!(

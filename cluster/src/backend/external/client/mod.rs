@@ -194,6 +194,7 @@ impl ClientPool {
     /// Collects the responses, and invokes the operations that are due.
     pub fn pump(&mut self, nodes: &Nodes, journal: &mut Journal) {
         let origin = journal.origin();
+        self.restored_keys.observe_nodes(nodes);
         for worker in &mut self.workers {
             let mut observed = Vec::new();
             worker.pump(
