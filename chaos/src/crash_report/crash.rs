@@ -131,6 +131,12 @@ mod tests {
             ("exit 139", String::new(), true),
             ("exit 2", "panic: closed\ngoroutine 1".to_owned(), true),
             ("exit 1", format!("{trace}\nKeyError: 3"), true),
+            (
+                "exit 1",
+                trace.replace('\n', "\nGET /\n")
+                    + "\nGET /\n  File \"kv.py\", line 3, in stop\nKeyError: 3",
+                true,
+            ),
             ("exit 1", format!("{trace}\nKeyboardInterrupt"), false),
             ("signal 2", format!("{trace}\nKeyboardInterrupt"), false),
             (

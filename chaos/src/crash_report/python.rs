@@ -45,9 +45,15 @@ fn is_outermost_frame(frame: &str) -> bool {
 }
 
 /// Whether a traceback has ended a process that failed, given the lines after its heading. The exception is one of the `max_last_lines`.
+///
+/// Python reads the source files while it prints the frames, so the lines of other threads may come between them.
 pub(super) fn is_fatal(rest: &[String], max_last_lines: usize) -> bool {
-    rest.first().is_some_and(|frame| is_outermost_frame(frame))
-        && count_margin_lines(rest) <= max_last_lines
+    let own = rest.iter().take_while(|line| !ends_with_heading(line));
+    let mut frames = own.enumerate().filter(|(_, line)| is_frame(line));
+    frames.next().is_some_and(|(first, frame)| {
+        let last = frames.last().map_or(first, |(last, _)| last);
+        is_outermost_frame(frame) && count_margin_lines(&rest[last..]) <= max_last_lines
+    })
 }
 
 /// The exception of the last traceback.
