@@ -119,10 +119,13 @@ fn a_check_that_fails_without_the_run_is_a_fault_of_the_test() {
             "retry: false",
             "grep -v new version.txt && exit 1",
         )
+        .check("random", "retry: false", "mktemp; exit 1")
         .check("leftover", "", &format!("mkdir scratch; {broken}"))
         .check("early", "during: true, violates: [1]", broken)
         .run(DURABLE);
-    let names = ["driver", "address", "version", "leftover", "early"];
+    let names = [
+        "driver", "address", "version", "random", "leftover", "early",
+    ];
     assert_results(
         output.expect_code(4),
         &names.map(|name| (name, INDEPENDENT)),
@@ -313,6 +316,11 @@ fn a_report_counts_although_the_check_exits_with_zero() {
         .check("unlisted", "violates: [1]", &write(failed))
         .check("skipped", "", &write(skipped))
         .check("partly", "", &write(&format!("{passed}{skipped}")))
+        .check(
+            "stale",
+            "",
+            &format!("{}; touch -d 1999-01-01 report.xml", write(failed)),
+        )
         .check("malformed", "", &write("<testcase"))
         .run(DURABLE);
     let expected = [
@@ -320,6 +328,7 @@ fn a_report_counts_although_the_check_exits_with_zero() {
         ("unlisted", UNDECIDED),
         ("skipped", UNDECIDED),
         ("partly", HOLDS),
+        ("stale", HOLDS),
         ("malformed", HOLDS),
     ];
     assert_results(output.expect_code(1), &expected);

@@ -77,8 +77,8 @@ reasons! {
         "Make the load repeatable: append to its files as it goes, use new keys in each instance, and reset nothing at its start.";
     LoadIneffective "load-ineffective" Possible "A load command did not succeed, or did not reach the system."
         "Fix the quoted error. Give a command that keeps running `long: true`, one with a duration `{seconds}`, and a slow one a longer `timeout`.";
-    CommandUndecided "command-undecided" Possible "A check command was cut short, exited with a code that `violates` does not list, or was not run."
-        "Read the quoted output. Raise the check's `timeout`, or `settle` for a driver or a server that was still recovering. If faults kill drivers, check with `eventually_`.";
+    CommandUndecided "command-undecided" Possible "A check command was cut short, exited with a code that `violates` does not list, skipped all its tests, or was not run."
+        "Read the quoted output. Raise the check's `timeout`, or `settle` for a driver or a server that was still recovering. Tests that skip themselves may lack a variable: pass it with `env`. If faults kill drivers, check with `eventually_`.";
     CommandFlaky "command-flaky" Possible "A check command failed, and then succeeded, but never five times in a row."
         "Let the check examine all data and every replica, not a sample. Raise `settle` if the system was still catching up.";
     NoChecks "no-checks" Excluded "Load commands ran, but no check command and no assertion judged the result."

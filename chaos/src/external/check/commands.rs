@@ -92,7 +92,7 @@ fn check(context: &Context, tally: &CommandTally) -> CheckResult {
         findings.undecided(ReasonCode::CommandNotStarted, not_started(failure));
     } else if let Some((_, failure)) = independent {
         let text = format!(
-            "it fails in the same way without the system and the load's files, which is a fault of the test: {}",
+            "it fails in the same way, numbers aside, without the system and the load's files, which is a fault of the test: {}",
             describe_cause(failure)
         );
         findings.undecided(ReasonCode::CommandIndependent, text);

@@ -23,6 +23,8 @@ use crate::backend::external::server::Server;
 pub(super) struct Control {
     /// The running command, with the listing from before it.
     execution: Option<(Exec, Listing)>,
+    /// The symptom of the previous execution.
+    previous: Option<Symptom>,
     host: Server,
     map: NodeMap,
     _dir: ControlDir,
@@ -42,6 +44,7 @@ impl Control {
         )?;
         Ok(Control {
             execution: None,
+            previous: None,
             host,
             map,
             _dir: dir,
@@ -71,10 +74,16 @@ impl Control {
         let (exec, before) = self.execution.as_mut()?;
         let status = exec.try_wait(&mut self.host.sandbox)?.status;
         let as_original = |text: &String| ControlDir::as_original(text);
-        let report = Report::read(list(&self.host, &self.map).difference(before));
+        let report = Report::read(&list(&self.host, &self.map), before);
         let tests = Vec::from_iter(report.failed_tests.iter().map(as_original));
         let output = as_original(&exec.output().join("\n"));
-        Some(Symptom::new(&status, &output, &tests).as_ref() == Some(symptom))
+        let Some(own) = Symptom::new(&status, &output, &tests) else {
+            return Some(false);
+        };
+        let mut previous = self.previous.iter();
+        let is_same = own == *symptom || previous.any(|first| symptom.is_shown_by(first, &own));
+        self.previous = Some(own);
+        Some(is_same)
     }
 }
 

@@ -72,7 +72,7 @@ impl Files {
         let Some(baseline) = self.baselines.get(&check) else {
             let mut baseline = self.latest.clone();
             baseline
-                .0
+                .entries
                 .retain(|path, _| may_be_retried && self.of_load.contains(path));
             self.contents.save(&baseline, LOAD_BYTES);
             self.baselines.insert(check, baseline);
@@ -109,7 +109,7 @@ impl Files {
         // Another check may have replaced a directory by a link, which a listing does not follow.
         for path in created
             .iter()
-            .filter(|path| self.latest.0.contains_key(*path))
+            .filter(|path| self.latest.entries.contains_key(*path))
         {
             // A layer also gains an entry when a command changes one of the user's files, or writes into one of the user's directories.
             if let Some((dir, relative)) = self.locate(path)
@@ -129,15 +129,15 @@ impl Files {
         let now = self.list();
         let before = std::mem::replace(&mut self.latest, now);
         if let Some(restored) = self.unattributed.get_mut(&check) {
-            restored.retain(|path| before.0.get(path) == self.latest.0.get(path));
+            restored.retain(|path| before.entries.get(path) == self.latest.entries.get(path));
         }
         let new = self
             .latest
-            .0
+            .entries
             .keys()
-            .filter(|path| !before.0.contains_key(*path));
+            .filter(|path| !before.entries.contains_key(*path));
         self.created.entry(check).or_default().extend(new.cloned());
-        Report::read(self.latest.difference(&before))
+        Report::read(&self.latest, &before)
     }
 
     /// A restored file whose change may have been another process's, so that the check may fail for the lack of that change.
@@ -152,7 +152,7 @@ impl Files {
     /// Copies the state from before the load to the places below `twin` that correspond to those below `root`. An entry that
     /// cannot be copied is omitted.
     pub fn copy_initial(&self, root: &Path, twin: &Path) {
-        let entries = self.initial.iter().flat_map(|listing| &listing.0);
+        let entries = self.initial.iter().flat_map(|listing| &listing.entries);
         for dir in &self.dirs {
             let copy = dir
                 .stored

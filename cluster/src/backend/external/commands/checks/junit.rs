@@ -1,16 +1,18 @@
 //! Reads the JUnit XML that an attempt of a check has written.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use paxosctl_text::message;
 use roxmltree::{Document, Node, ParsingOptions};
 
-use super::snapshot::Version;
+use super::snapshot::{Listing, Version};
 use crate::backend::common::output_capture::without_escapes;
 use crate::redact;
 
 const MAX_FILE_BYTES: u64 = 64 << 20;
+/// A file whose modification time precedes the attempt by this much is the copy of an old report.
+const STALE_AGE: Duration = Duration::from_secs(60);
 /// The failed tests, and the unreadable files, that are named.
 const MAX_NAMES: usize = 20;
 /// The ways in which test runners write the escape character of a colour code.
@@ -30,17 +32,25 @@ pub(in super::super) struct Report {
 }
 
 impl Report {
-    /// Reads the XML files among these entries.
-    pub(super) fn read<'a>(entries: impl Iterator<Item = (&'a PathBuf, &'a Version)>) -> Report {
+    /// Reads the XML files that were written between two listings.
+    pub(super) fn read(after: &Listing, before: &Listing) -> Report {
         let mut report = Report::default();
-        let is_xml = |path: &Path| path.extension().is_some_and(|extension| extension == "xml");
-        for (path, version) in entries.filter(|(path, _)| is_xml(path)) {
-            let added = match version.length() {
-                None => continue,
-                Some(0..=MAX_FILE_BYTES) => fs::read(path)
+        for (path, version) in after.difference(before) {
+            let Version::File {
+                length, modified, ..
+            } = *version
+            else {
+                continue;
+            };
+            let is_stale = before.taken_at > modified.checked_add(STALE_AGE);
+            if is_stale || path.extension().is_none_or(|extension| extension != "xml") {
+                continue;
+            }
+            let added = match length {
+                0..=MAX_FILE_BYTES => fs::read(path)
                     .map_err(|error| error.to_string())
                     .and_then(|bytes| report.add(&String::from_utf8_lossy(&bytes))),
-                Some(_) => Err(format!("it exceeds {} MiB", MAX_FILE_BYTES >> 20)),
+                _ => Err(format!("it exceeds {} MiB", MAX_FILE_BYTES >> 20)),
             };
             if let Err(error) = added {
                 let name = path.file_name().unwrap_or_default().display();

@@ -35,6 +35,8 @@ use symptom::Symptom;
 /// A control is killed after this time, plus a multiple of the failed attempt's duration. It may wait for a file of the load.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(10);
 const CONTROL_SLOWDOWN: u32 = 4;
+/// A second execution meets the files of the first, as a retry may, and shows which words of the output are random.
+const CONTROL_EXECUTIONS: u32 = 2;
 /// The time limit of the attempt that reviews a violation from during the faults.
 const REVIEW_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -57,7 +59,7 @@ struct Suspect {
     symptom: Symptom,
     timeout: Duration,
     control: Option<Control>,
-    /// The executions that the control has left. A retried check has met its own earlier files, so its control gets two.
+    /// The executions that the control has left.
     executions: u32,
 }
 
@@ -316,14 +318,13 @@ impl Commands {
         let Some(symptom) = symptom else {
             return self.record_violation(ended.entry, failure, journal);
         };
-        let is_retried = self.entries[ended.entry].tally.failures > 1;
         self.checks.suspect = Some(Suspect {
             entry: ended.entry,
             failure,
             symptom,
             timeout: CONTROL_TIMEOUT + (monotonic() - ended.began) * CONTROL_SLOWDOWN,
             control: None,
-            executions: 1 + u32::from(is_retried),
+            executions: CONTROL_EXECUTIONS,
         });
     }
 

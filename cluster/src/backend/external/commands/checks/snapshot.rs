@@ -60,7 +60,10 @@ impl Version {
 
 /// The entries below some directories at one moment. A directory precedes its entries.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Listing(pub BTreeMap<PathBuf, Version>);
+pub(super) struct Listing {
+    pub entries: BTreeMap<PathBuf, Version>,
+    pub taken_at: Option<SystemTime>,
+}
 
 impl Listing {
     pub fn of(dirs: impl IntoIterator<Item = PathBuf>) -> Listing {
@@ -82,7 +85,10 @@ impl Listing {
                 entries.extend(version.map(|version| (path, version)));
             }
         }
-        Listing(entries)
+        Listing {
+            entries,
+            taken_at: Some(SystemTime::now()),
+        }
     }
 
     /// The entries that `other` lacks, or has in another version.
@@ -90,8 +96,8 @@ impl Listing {
         &'a self,
         other: &'a Listing,
     ) -> impl Iterator<Item = (&'a PathBuf, &'a Version)> {
-        let entries = self.0.iter();
-        entries.filter(|(path, version)| other.0.get(*path) != Some(version))
+        let entries = self.entries.iter();
+        entries.filter(|(path, version)| other.entries.get(*path) != Some(version))
     }
 }
 
@@ -102,7 +108,7 @@ pub(super) struct Contents(BTreeMap<(PathBuf, Version), Vec<u8>>);
 impl Contents {
     /// Keeps as many of the listed files as fit into `budget` bytes: those near the top first, and among them the small ones.
     pub fn save(&mut self, listing: &Listing, mut budget: u64) {
-        let files = listing.0.iter();
+        let files = listing.entries.iter();
         let files = files.filter_map(|(path, version)| {
             Some((path.iter().count(), version.length()?, path, version))
         });
@@ -215,10 +221,10 @@ mod tests {
         assert_eq!(before.difference(&list()).count(), 2);
         assert!(
             Contents::default()
-                .write(&file, &before.0[&file], dir, relative)
+                .write(&file, &before.entries[&file], dir, relative)
                 .is_err()
         );
-        contents.write(&file, &before.0[&file], dir, relative)?;
+        contents.write(&file, &before.entries[&file], dir, relative)?;
         assert_eq!(before.difference(&list()).count(), 0);
         assert_eq!(fs::read_to_string(&file)?, "paid");
         assert_eq!(fs::read_dir(outside.path())?.count(), 0);

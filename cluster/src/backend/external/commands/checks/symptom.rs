@@ -9,8 +9,8 @@ const COMPARED_LINES: usize = 100;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Symptom {
     status: String,
-    output: Vec<String>,
-    failed_tests: Vec<String>,
+    /// The words of the output and of the failed tests.
+    words: Vec<String>,
 }
 
 impl Symptom {
@@ -19,20 +19,31 @@ impl Symptom {
         let output = without_escapes(output.as_bytes());
         let output = String::from_utf8_lossy(&output);
         let lines = output.lines().rev().filter(|line| !line.trim().is_empty());
-        let output = Vec::from_iter(lines.take(COMPARED_LINES).map(without_numbers));
-        (!output.is_empty()).then(|| Symptom {
+        let lines = Vec::from_iter(lines.take(COMPARED_LINES));
+        let texts = lines
+            .iter()
+            .copied()
+            .chain(failed_tests.iter().map(String::as_str));
+        (!lines.is_empty()).then(|| Symptom {
             status: status.to_owned(),
-            output,
-            failed_tests: failed_tests
-                .iter()
-                .map(|test| without_numbers(test))
-                .collect(),
+            words: texts.flat_map(without_numbers).collect(),
         })
+    }
+
+    /// Whether two executions of a control have this symptom, except for the words in which they differ from each other, such as the
+    /// name of a temporary file.
+    pub fn is_shown_by(&self, first: &Symptom, second: &Symptom) -> bool {
+        let is_alike =
+            |other: &Symptom| other.status == self.status && other.words.len() == self.words.len();
+        let mut words = self.words.iter().zip(first.words.iter().zip(&second.words));
+        is_alike(first)
+            && is_alike(second)
+            && words.all(|(own, (first, second))| own == first || first != second)
     }
 }
 
 /// The words of a line, without decimal and hexadecimal numbers, and without the punctuation that separates or pads them.
-fn without_numbers(line: &str) -> String {
+fn without_numbers(line: &str) -> Vec<String> {
     let is_number = |word: &str| {
         let digits = word.trim_start_matches("0x");
         word.contains(|ch: char| ch.is_ascii_digit())
@@ -42,12 +53,21 @@ fn without_numbers(line: &str) -> String {
     let words = words
         .filter(|word| !is_number(word))
         .map(|word| word.replace(char::is_numeric, ""));
-    Vec::from_iter(words.filter(|word| !word.is_empty())).join(" ")
+    Vec::from_iter(words.filter(|word| !word.is_empty()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_word_that_varies_between_controls_may_differ() {
+        let of = |output| Symptom::new("exit 1", output, &[]).expect("an output");
+        let (first, second) = (of("tmp.kQz: missing"), of("tmp.Wtr: missing"));
+        assert!(of("tmp.pYg: missing").is_shown_by(&first, &second));
+        assert!(!of("tmp.pYg: wrong").is_shown_by(&first, &second));
+        assert!(!of("tmp.pYg: missing").is_shown_by(&first, &first));
+    }
 
     #[test]
     fn only_numbers_may_differ() {
