@@ -317,7 +317,7 @@ fn a_report_counts_although_the_check_exits_with_zero() {
         .check("skipped", "", &write(skipped))
         .check("partly", "", &write(&format!("{passed}{skipped}")))
         .check(
-            "stale",
+            "copied",
             "",
             &format!("{}; touch -d 1999-01-01 report.xml", write(failed)),
         )
@@ -328,7 +328,7 @@ fn a_report_counts_although_the_check_exits_with_zero() {
         ("unlisted", UNDECIDED),
         ("skipped", UNDECIDED),
         ("partly", HOLDS),
-        ("stale", HOLDS),
+        ("copied", HOLDS),
         ("malformed", HOLDS),
     ];
     assert_results(output.expect_code(1), &expected);

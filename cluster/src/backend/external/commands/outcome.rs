@@ -33,11 +33,7 @@ impl Commands {
         } else {
             Report::default()
         };
-        let objection = if report.failed_tests.is_empty() {
-            report.shortcoming()
-        } else {
-            Some("a failed test in its report")
-        };
+        let objection = report.objection();
         let command = &self.entries[ended.entry].command;
         // A check may succeed only because a program that it runs has printed nothing.
         let is_vacuous =
@@ -64,11 +60,13 @@ impl Commands {
                 lines.extend(hint.as_deref());
                 (FailureKind::NotStarted, status.to_string())
             }
-            Ending::Exited(status @ ExitStatus::Code(0)) if let Some(objection) = objection => {
-                let kind = if report.failed_tests.is_empty() {
-                    FailureKind::Undecided
-                } else {
+            Ending::Exited(status @ ExitStatus::Code(0))
+                if let Some((objection, has_failed)) = objection =>
+            {
+                let kind = if has_failed {
                     meaning(&command.role, status)
+                } else {
+                    FailureKind::Undecided
                 };
                 (kind, format!("{status}, but {objection}"))
             }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::junit::Report;
-use super::snapshot::{Contents, Listing, remove};
+use super::snapshot::{Contents, Listing, Version, remove};
 use crate::backend::external::commands::workspace::StateDir;
 use crate::private_fs;
 
@@ -33,6 +33,8 @@ pub(super) struct Files {
     baselines: BTreeMap<usize, Listing>,
     /// The entries that the attempts of each check have created.
     created: BTreeMap<usize, BTreeSet<PathBuf>>,
+    /// The directory of a node that runs both a check and the load, with its listing before the check's first attempt.
+    node_dirs: BTreeMap<usize, (PathBuf, Listing)>,
     /// The entries that were restored for a check, and that its next attempt did not change again.
     unattributed: BTreeMap<usize, BTreeSet<PathBuf>>,
 }
@@ -56,6 +58,7 @@ impl Files {
         self.latest = now;
         self.baselines.clear();
         self.created.clear();
+        self.node_dirs.clear();
         self.unattributed.clear();
     }
 
@@ -70,10 +73,12 @@ impl Files {
             self.latest = now;
         }
         let Some(baseline) = self.baselines.get(&check) else {
-            let mut baseline = self.latest.clone();
-            baseline
-                .entries
-                .retain(|path, _| may_be_retried && self.of_load.contains(path));
+            let mut baseline = Listing::default();
+            if may_be_retried {
+                let current =
+                    |path| Some((PathBuf::clone(path), self.latest.entries.get(path)?.clone()));
+                baseline.entries = self.of_load.iter().filter_map(current).collect();
+            }
             self.contents.save(&baseline, LOAD_BYTES);
             self.baselines.insert(check, baseline);
             return Ok(());
@@ -131,13 +136,26 @@ impl Files {
         if let Some(restored) = self.unattributed.get_mut(&check) {
             restored.retain(|path| before.entries.get(path) == self.latest.entries.get(path));
         }
-        let new = self
-            .latest
-            .entries
-            .keys()
-            .filter(|path| !before.entries.contains_key(*path));
-        self.created.entry(check).or_default().extend(new.cloned());
+        let changed = paths(self.latest.difference(&before));
+        let new = changed.filter(|path| !before.entries.contains_key(path));
+        self.created.entry(check).or_default().extend(new);
         Report::read(&self.latest, &before)
+    }
+
+    /// Lists a node's directory before a check's first attempt. The load's files are mixed with the system's there, and are not restored.
+    pub fn watch_node(&mut self, check: usize, dir: PathBuf) {
+        let listing = || (dir.clone(), Listing::of([dir]));
+        self.node_dirs.entry(check).or_insert_with(listing);
+    }
+
+    /// A file of the watched node that was removed or shortened since the check's first attempt began.
+    pub fn erased_node_file(&self, check: usize) -> Option<&Path> {
+        let (dir, before) = self.node_dirs.get(&check)?;
+        let now = Listing::of([dir.clone()]);
+        let length = |path: &Path| now.entries.get(path).and_then(Version::length);
+        let (path, _) =
+            (before.entries.iter()).find(|(path, version)| length(path) < version.length())?;
+        path.strip_prefix(dir).ok()
     }
 
     /// A restored file whose change may have been another process's, so that the check may fail for the lack of that change.

@@ -1,5 +1,6 @@
 //! Reads the JUnit XML that an attempt of a check has written.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
@@ -27,6 +28,11 @@ pub(in super::super) struct Report {
     pub unreadable: Vec<String>,
     has_suite: bool,
     has_passed_test: bool,
+    /// The tests of the current file, and of the earlier files, each with whether it passed.
+    results: BTreeSet<(String, bool)>,
+    earlier_results: BTreeSet<(String, bool)>,
+    /// Whether a test passed in one file and failed in another, as after a rerun, or in a suite that ran against each replica.
+    has_contradiction: bool,
     /// Whether an unreadable file has the tag of a failed test.
     has_unreadable_failure: bool,
 }
@@ -64,12 +70,17 @@ impl Report {
         report
     }
 
-    /// The reason that the report is no evidence of a success, although it names no failed test.
-    pub fn shortcoming(&self) -> Option<&'static str> {
-        if self.has_unreadable_failure {
-            Some("an unreadable report that mentions a failure")
+    /// Why the report is no evidence of a success, and whether it shows a failure.
+    pub fn objection(&self) -> Option<(&'static str, bool)> {
+        if self.has_contradiction {
+            Some(("a test that both failed and passed in its reports", false))
+        } else if !self.failed_tests.is_empty() {
+            Some(("a failed test in its report", true))
+        } else if self.has_unreadable_failure {
+            Some(("an unreadable report that mentions a failure", false))
         } else {
-            (self.has_suite && !self.has_passed_test).then_some("a report in which no test ran")
+            (self.has_suite && !self.has_passed_test)
+                .then_some(("a report in which no test ran", false))
         }
     }
 
@@ -91,6 +102,7 @@ impl Report {
                 _ => {}
             }
         }
+        self.earlier_results.append(&mut self.results);
         Ok(())
     }
 
@@ -124,7 +136,17 @@ impl Report {
         {
             return;
         }
-        let Some(failure) = child("failure").or_else(|| child("error")) else {
+        let failure = child("failure").or_else(|| child("error"));
+        let suite = case.parent().and_then(|suite| suite.attribute("name"));
+        let id = format!(
+            "{:?}",
+            [suite, case.attribute("classname"), case.attribute("name")]
+        );
+        self.has_contradiction |= self
+            .earlier_results
+            .contains(&(id.clone(), failure.is_some()));
+        self.results.insert((id, failure.is_none()));
+        let Some(failure) = failure else {
             self.has_passed_test = true;
             return;
         };
@@ -204,13 +226,24 @@ mod tests {
     }
 
     #[test]
+    fn a_test_that_fails_in_one_file_and_passes_in_another_decides_nothing() {
+        let mut report = with_cases("<testcase name='a'><failure/></testcase><testcase name='a'/>");
+        assert!(matches!(report.objection(), Some((_, true))));
+        assert_eq!(
+            report.add("<testsuite><testcase name='a'/></testsuite>"),
+            Ok(())
+        );
+        assert!(matches!(report.objection(), Some((_, false))));
+    }
+
+    #[test]
     fn a_success_needs_a_test_that_passed() {
         let skipped = "<testcase name='a'><skipped type='todo'/><failure/></testcase>";
-        assert!(with_cases(skipped).shortcoming().is_some());
-        assert!(with_cases("").shortcoming().is_some());
+        assert!(with_cases(skipped).objection().is_some());
+        assert!(with_cases("").objection().is_some());
         assert!(
             read("<testsuite><testcase name='a'><failure mess")
-                .shortcoming()
+                .objection()
                 .is_some()
         );
         for report in [
@@ -219,7 +252,7 @@ mod tests {
             read("<orders><error/></orders>"),
             read("<orders"),
         ] {
-            assert_eq!((report.shortcoming(), report.failed_tests.len()), (None, 0));
+            assert_eq!((report.objection(), report.failed_tests.len()), (None, 0));
         }
     }
 }

@@ -16,9 +16,11 @@ use std::time::Duration;
 
 use paxosctl_engine::saved::record::{CommandFailure, Fact, FailureKind};
 use paxosctl_engine::system::{CommandRole, SHARED_DIR};
+use paxosctl_hosts::short_dir;
 use paxosctl_text::sanitize;
 
 use super::execution::{Attempt, EndedExecution, Ending};
+use super::workspace::reach;
 use super::{Commands, Entry};
 use crate::backend::external::error::StartError;
 use crate::backend::external::journal::Journal;
@@ -205,6 +207,19 @@ impl Commands {
     }
 
     fn begin_attempt(&mut self, index: usize, nodes: &mut Nodes, journal: &mut Journal) {
+        let (host, loads) = (
+            &self.entries[index].place.host,
+            self.select(CommandRole::is_load),
+        );
+        if loads
+            .iter()
+            .any(|&load| self.entries[load].place.host == *host)
+            && let Some(node) = nodes.all().find(|node| node.name == *host)
+        {
+            self.checks
+                .files
+                .watch_node(index, reach(node, short_dir(host)));
+        }
         // A check that examines the system must do so afresh, without a cursor or a list of its earlier findings.
         if self.checks.dependent.contains(&index) {
             self.checks.files.remove_created(index);
@@ -286,6 +301,18 @@ impl Commands {
         let Some(mut failure) = failure else {
             entry.tally.successes += 1;
             entry.tally.has_final_success = decision == Decision::Passed;
+            if decision == Decision::Passed
+                && let Some(last) = entry.tally.last_failure.clone()
+                && last.kind == FailureKind::Failed
+                && let Some(file) = self.checks.files.erased_node_file(index)
+            {
+                entry.tally.has_final_success = false;
+                let reason = format!(
+                    "it succeeded only after its node's file {} was removed or shortened",
+                    file.display()
+                );
+                entry.record_undecided(last, &reason, journal);
+            }
             return;
         };
         entry.tally.failures += 1;

@@ -1,7 +1,7 @@
 //! Lists the files that commands have written, and keeps their contents so that they can be written again.
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, Read};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
@@ -11,7 +11,7 @@ use std::time::SystemTime;
 /// Bounds the time of a listing.
 const MAX_ENTRIES: usize = 200_000;
 /// The part of a budget that each file takes besides its contents, which stands for the time to open it.
-const FILE_OVERHEAD_BYTES: u64 = 4 << 10;
+const FILE_OVERHEAD_BYTES: u64 = 8 << 10;
 
 /// The version of a directory entry. A restored entry has its former version.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,13 +67,18 @@ pub(super) struct Listing {
 
 impl Listing {
     pub fn of(dirs: impl IntoIterator<Item = PathBuf>) -> Listing {
-        let (mut entries, mut open) = (BTreeMap::new(), VecDeque::from_iter(dirs));
+        let (mut entries, mut open) = (Vec::new(), VecDeque::from_iter(dirs));
         while let Some(dir) = open.pop_front() {
             let device = fs::metadata(&dir).map(|own| own.dev()).ok();
             let found = fs::read_dir(dir).into_iter().flatten().flatten();
-            let found = found.take(MAX_ENTRIES - entries.len());
+            let mut found = Vec::from_iter(
+                found
+                    .take(MAX_ENTRIES - entries.len())
+                    .map(|entry| entry.path()),
+            );
             // The order of a directory depends on the file system, and a simulation must not.
-            for path in BTreeSet::from_iter(found.map(|entry| entry.path())) {
+            found.sort_unstable_by(|left, right| left.as_os_str().cmp(right.as_os_str()));
+            for path in found {
                 // A host's /tmp has mounts of the machine's files.
                 let metadata = fs::symlink_metadata(&path)
                     .ok()
@@ -86,7 +91,7 @@ impl Listing {
             }
         }
         Listing {
-            entries,
+            entries: BTreeMap::from_iter(entries),
             taken_at: Some(SystemTime::now()),
         }
     }
@@ -96,8 +101,14 @@ impl Listing {
         &'a self,
         other: &'a Listing,
     ) -> impl Iterator<Item = (&'a PathBuf, &'a Version)> {
-        let entries = self.entries.iter();
-        entries.filter(|(path, version)| other.entries.get(*path) != Some(version))
+        // Both are sorted, and a search for each path would take much longer than the listing.
+        let mut others = other.entries.iter().peekable();
+        self.entries.iter().filter(move |&(path, version)| {
+            let is_before = |own: &PathBuf| own.as_os_str() != path.as_os_str() && own < path;
+            while others.next_if(|(own, _)| is_before(own)).is_some() {}
+            let same = others.next_if(|(own, _)| own.as_os_str() == path.as_os_str());
+            same.is_none_or(|(_, own)| own != version)
+        })
     }
 }
 
@@ -109,10 +120,13 @@ impl Contents {
     /// Keeps as many of the listed files as fit into `budget` bytes: those near the top first, and among them the small ones.
     pub fn save(&mut self, listing: &Listing, mut budget: u64) {
         let files = listing.entries.iter();
-        let files = files.filter_map(|(path, version)| {
-            Some((path.iter().count(), version.length()?, path, version))
-        });
-        for (_, length, path, version) in BTreeSet::from_iter(files) {
+        let mut files = Vec::from_iter(
+            files.filter_map(|(path, version)| Some((version.length()?, path, version))),
+        );
+        let depth =
+            |path: &Path| memchr::memchr_iter(b'/', path.as_os_str().as_encoded_bytes()).count();
+        files.sort_by_cached_key(|(length, path, _)| (depth(path), *length));
+        for (length, path, version) in files {
             let Some(rest) = budget.checked_sub(length + FILE_OVERHEAD_BYTES) else {
                 continue;
             };
