@@ -26,6 +26,8 @@ const COUNT: &str = "echo >>$0.count; attempt=$(wc -l <$0.count)";
 struct Shop {
     workdir: Workdir,
     setup: String,
+    /// Further keys of the load.
+    load_keys: &'static str,
     checks: Vec<String>,
 }
 
@@ -38,6 +40,7 @@ impl Shop {
         Shop {
             workdir,
             setup: "true".to_owned(),
+            load_keys: "",
             checks: Vec::new(),
         }
     }
@@ -65,8 +68,9 @@ impl Shop {
             "version: 1
 servers: {{count: 1, start: \"redis-server --protected-mode no --save '' {options}\", ready: {{tcp: 6379}}}}
 setup: ./prepare
-load: {{run: ./sell, env: {{HOST: '{{s1.ip}}'}}}}
+load: {{run: ./sell, env: {{HOST: '{{s1.ip}}'}}, {}}}
 checks:\n{}\n",
+            self.load_keys,
             self.checks.join("\n")
         );
         self.workdir.write_file("shop.yaml", &description);
@@ -256,6 +260,15 @@ fn a_retry_does_not_meet_the_files_of_the_failed_attempt() {
         .write_script("sell", &SELL.replace(">>sold", "| tee -a /tmp/sold >>sold"));
     let expected = [("once", VIOLATED), ("private", VIOLATED), ("late", HOLDS)];
     assert_results(shop.run(VOLATILE).expect_code(1), &expected);
+}
+
+#[apply(slow!)]
+fn a_check_that_empties_a_file_of_its_node_cannot_pass_after_a_failure() {
+    let mut shop = Shop::new().check("kept", "in: s1", &format!("{COMPARE}; : >sold; {VERDICT}"));
+    shop.load_keys = "in: s1";
+    let expected = [("kept", UNDECIDED), ("kept", "was removed or shortened")];
+    assert_results(shop.run(VOLATILE).expect_code(4), &expected);
+    assert_results(shop.run(DURABLE).expect_code(0), &[("kept", HOLDS)]);
 }
 
 #[apply(simulated!)]

@@ -19,22 +19,17 @@ pub(super) struct Activity {
     /// The connections and the datagrams that its own processes have accepted.
     served: Option<u64>,
     has_processes: bool,
-    /// Whether a process has bound a Unix socket, whose connections nothing counts.
-    has_unix_socket: bool,
 }
 
 impl Activity {
     pub fn of(host: &mut Server, network: &Network) -> Activity {
         let pid = host.sandbox.host.init_pid();
-        let table =
-            |name| fs::read_to_string(format!("/proc/{pid}/net/{name}")).unwrap_or_default();
-        let snmp = table("snmp");
+        let snmp = fs::read_to_string(format!("/proc/{pid}/net/snmp")).unwrap_or_default();
         let sum = |tcp, udp| Some(counter(&snmp, "Tcp:", tcp)? + counter(&snmp, "Udp:", udp)?);
         let links = network
             .traffic()
             .into_iter()
             .filter(|link| link.from == host.name);
-        let has_path = |socket: &str| socket.split_whitespace().nth(7).is_some();
         Activity {
             packets: links
                 .map(|link| link.passed.packets + link.lost.packets)
@@ -42,7 +37,6 @@ impl Activity {
             requests: sum("ActiveOpens", "OutDatagrams"),
             served: sum("PassiveOpens", "InDatagrams"),
             has_processes: !host.sandbox.host.alive().is_empty(),
-            has_unix_socket: table("unix").lines().skip(1).any(has_path),
         }
     }
 
@@ -51,8 +45,7 @@ impl Activity {
         let may_have_grown = |now: Option<u64>, earlier| now.is_none() || now > earlier;
         let has_reached_node =
             self.packets > before.packets && may_have_grown(self.requests, before.requests);
-        let has_reached_process =
-            before.has_unix_socket || may_have_grown(self.served, before.served);
+        let has_reached_process = may_have_grown(self.served, before.served);
         has_reached_node || (before.has_processes && has_reached_process)
     }
 }
