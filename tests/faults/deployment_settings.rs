@@ -58,6 +58,22 @@ fn a_stop_lasts_for_the_grace_period_and_a_kill_is_reported() {
     }
 }
 
+#[apply(slow!)]
+fn a_stop_passes_through_wrappers_and_lets_a_handler_drain_its_children() {
+    // The wrapper has no handler. The pool waits for its job, and leaves its helper behind.
+    let script = "sh -c 'sleep 99 & (sleep 3 && touch drained) & job=$!
+trap \"wait $job; exit\" TERM; echo working; wait'; exit";
+    let script = format!("[ -e ran ] && {{ echo working; exec sleep 99; }}; touch ran; {script}");
+    let check = "test -e /run/s2/drained";
+    let result = simulate(&script, "", "{at: 1s, restart: worker}", check);
+    assert_eq!(result["verdict"], "pass", "{result}");
+    assert!(!result.to_string().contains("was killed"), "{result}");
+    // The first start has the only job, so a job that the signal has ended stays undone.
+    let script = script.replace("trap", ": trap");
+    let result = simulate(&script, "", "{at: 1s, restart: worker}", check);
+    assert_eq!(violations(&result), ["work"], "{result}");
+}
+
 /// A worker that ends in this way when it cannot reach the queue.
 fn worker(ending: &str) -> String {
     format!("echo working; while curl -fs -o /dev/null $1; do sleep 0.5; done; {ending}")

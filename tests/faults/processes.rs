@@ -74,7 +74,7 @@ fn a_wrapper_hides_no_exception_at_a_stop_and_a_lost_peer_excuses_an_abort() {
     in_virtual_time(|| {
         let wrapped = run("\"sh -c 'SERVER raise_at_stop; echo done'\"", 0.5, "");
         assert_crashes(&wrapped, "KeyError");
-        for trap in ["wait; exit 0", "exit 0"] {
+        for trap in ["kill $!; wait; exit 0", "exit 0"] {
             let start = format!(
                 r#"{{idle: sleep 99, go: "sh -c 'SERVER panic_at_stop & trap \"{trap}\" TERM; wait'"}}"#
             );

@@ -141,7 +141,7 @@ pub struct ServerSpec {
     /// Readiness probes, all of which must succeed. If there are none, the image's defaults apply.
     pub ready: Vec<ReadinessProbe>,
     pub ready_within: Duration,
-    /// The signal for a graceful stop, sent to the processes that were started. Without it, all processes get SIGTERM.
+    /// The signal for a graceful stop, sent to the processes that were started. Without it, SIGTERM also passes through wrappers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop: Option<StopSignal>,
     #[serde(default, skip_serializing_if = "Container::is_empty")]

@@ -170,7 +170,7 @@ impl ExternalBackend {
         let server = self.nodes.node_mut(node).expect("it was found above");
         if is_graceful {
             match process {
-                Some(_) => server.stop(process),
+                Some(process) => server.stop(process),
                 None => server.shut_down(),
             }
             drop(earlier_holds);

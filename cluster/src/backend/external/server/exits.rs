@@ -112,6 +112,7 @@ impl Server {
             )
         });
         self.unexpected_exits.extend(exits);
+        self.signal_orphans();
         self.advance_hooks(map);
         unexpected
     }

@@ -135,6 +135,8 @@ struct ServerProcess {
     ended: Option<ExitStatus>,
     /// Whether the command exited with 0 and left other processes, which then stand for it.
     is_daemon: bool,
+    /// Those of its processes that still run after the stop signal, each with whether it had a handler then.
+    signalled: BTreeMap<Pid, bool>,
 }
 
 impl ServerProcess {
@@ -459,6 +461,7 @@ impl Server {
             stop_turn: None,
             ended: None,
             is_daemon: false,
+            signalled: BTreeMap::new(),
         });
         Ok(pid)
     }

@@ -1,8 +1,10 @@
 //! Stops a server gracefully, one process at a time, the last written first.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
+use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use paxosctl_engine::under_test::ExpectedExit;
 use paxosctl_sim::lineage::program_of;
@@ -20,6 +22,30 @@ pub(super) enum StopTurn {
     /// It was signalled at this monotonic time, and no other process since.
     Current(Duration),
     Past,
+}
+
+/// A process of the host, as `/proc/PID/status` shows it.
+struct Member {
+    parent: Pid,
+    has_handler: bool,
+}
+
+impl Member {
+    fn read(pid: Pid, signal: Signal) -> Option<Member> {
+        let status = fs::read(format!("/proc/{pid}/status")).ok()?;
+        let status = String::from_utf8_lossy(&status);
+        let field = |name: &str| {
+            status
+                .lines()
+                .find_map(|line| line.strip_prefix(name))
+                .map(str::trim)
+        };
+        let caught = u64::from_str_radix(field("SigCgt:")?, 16).ok()?;
+        Some(Member {
+            parent: Pid::from_raw(field("PPid:")?.parse().ok()?),
+            has_handler: caught & (1 << (signal as u32 - 1)) != 0,
+        })
+    }
 }
 
 impl ServerProcess {
@@ -66,28 +92,56 @@ impl Server {
             process.stop_turn = Some(StopTurn::Past);
         }
         self.programs[index].stop_turn = Some(StopTurn::Current(monotonic()));
-        if self.programs.len() == 1 {
-            self.stop(None);
-            return true;
-        }
-        let process = &self.programs[index];
-        let (name, pid, inner_pid) = (process.name.clone(), process.pid, process.inner_pid);
-        if self.spec.stop.is_none() || process.is_daemon {
-            // The last turn includes the processes of commands, and those that an earlier start left behind.
-            let (is_last, signal) = (self.next_to_stop().is_none(), self.stop_signal());
+        let name = self.programs[index].name.clone();
+        if self.spec.stop.is_none() || self.programs[index].is_daemon {
             self.skip_output(Some(&name));
-            for (member, program) in self.members() {
-                let is_stray = (self.programs.iter()).all(|own| Some(own.inner_pid) != program);
-                if program == Some(inner_pid) || member == pid || (is_last && is_stray) {
-                    self.sandbox.host.signal(member, signal);
-                }
-            }
+            let evidence = self.child_evidence.entry(name.clone());
+            evidence.or_default().note_stop();
+            // The last turn includes the processes of commands, and those that an earlier start left behind.
+            self.signal_tree(index, self.next_to_stop().is_none());
             self.pause_process(Some(&name), false);
         } else {
-            self.stop(Some(&name));
+            self.stop(&name);
         }
         self.sandbox.resume();
         true
+    }
+
+    /// Sends the stop signal to those of a program's processes that have not had it, except the descendants of a process that
+    /// handles it. Such a process stops its own children, as Celery does, whereas a wrapper such as `sh -c` would orphan them.
+    fn signal_tree(&mut self, index: usize, includes_strays: bool) {
+        let (signal, mut members) = (self.stop_signal(), self.members());
+        let own = &self.programs[index];
+        members.retain(|&(member, program)| {
+            let is_stray = (self.programs.iter()).all(|own| Some(own.inner_pid) != program);
+            program == Some(own.inner_pid) || member == own.pid || (includes_strays && is_stray)
+        });
+        let read = |(pid, _)| Some((pid, Member::read(pid, signal)?));
+        let tree = BTreeMap::from_iter(members.into_iter().filter_map(read));
+        let signalled = &mut self.programs[index].signalled;
+        signalled.retain(|pid, _| tree.contains_key(pid));
+        let parent = |pid: &Pid| Some(tree[pid].parent).filter(|parent| tree.contains_key(parent));
+        for (&pid, member) in &tree {
+            let mut ancestors = std::iter::successors(parent(&pid), parent).take(tree.len());
+            let is_shielded = ancestors.any(|ancestor| {
+                *signalled
+                    .get(&ancestor)
+                    .unwrap_or(&tree[&ancestor].has_handler)
+            });
+            if !is_shielded && !signalled.contains_key(&pid) {
+                signalled.insert(pid, member.has_handler);
+                self.sandbox.host.signal(pid, signal);
+            }
+        }
+    }
+
+    /// Sends the stop signal to the processes that a handler has left behind since the last call.
+    pub(super) fn signal_orphans(&mut self) {
+        for index in 0..self.programs.len() {
+            if !self.programs[index].signalled.is_empty() {
+                self.signal_tree(index, false);
+            }
+        }
     }
 
     /// Whether the process that was last asked to stop has exited with its descendants, or has had its time.

@@ -75,27 +75,9 @@ impl Server {
         }
     }
 
-    /// Asks all processes, or the named one, to stop gracefully.
-    pub fn stop(&mut self, process: Option<&str>) {
-        self.skip_output(process);
-        let signal = self.stop_signal();
-        if self.spec.stop.is_none() {
-            return self.signal(process, signal);
-        }
-        let programs = self.programs.iter();
-        let meant = programs.filter(|running| running.matches(process));
-        if meant.clone().any(|running| running.is_daemon) {
-            // The daemon's PID is unknown, so signal every process.
-            return self.signal(process, signal);
-        }
-        // Signal only the started processes. Their children may interpret it differently: PostgreSQL's cancel their
-        // queries.
-        let names: Vec<String> = meant.map(|running| running.name.clone()).collect();
-        for name in names {
-            self.signal(Some(&name), signal);
-        }
-        if process.is_none() {
-            self.sandbox.resume();
-        }
+    /// Asks one process to stop gracefully. Its children may interpret the signal differently: PostgreSQL's cancel their queries.
+    pub fn stop(&mut self, process: &str) {
+        self.skip_output(Some(process));
+        self.signal(Some(process), self.stop_signal());
     }
 }
