@@ -177,14 +177,6 @@ impl Server {
         }
     }
 
-    /// Kills the rest of a container whose main processes have stopped, as Docker does. The stop signal has not reached that rest.
-    fn end_container(&mut self) {
-        let has_stopped = self.programs.iter().all(|running| running.ended.is_some());
-        if has_stopped && self.rootfs.is_some() && self.spec.stop.is_some() {
-            self.sandbox.terminate(Signal::SIGKILL);
-        }
-    }
-
     /// Records a requested exit if it is a crash.
     fn note_shutdown(&mut self, index: usize, status: ExitStatus) {
         if status != ExitStatus::Signal(9) {
