@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 
 use crate::rootfs::{ROOTFS, RootFs};
-use crate::sandbox::filesystem::{PRIVATE_DIRS, SHARED_MEMORY};
+use crate::sandbox::filesystem::SHARED_MEMORY;
 use crate::sandbox::host::Host;
+use crate::sandbox::mounts::PRIVATE_DIRS;
 use crate::unpacked::resolve;
 
 /// A directory that programs of a host can write to and whose contents end with the host.

@@ -1,12 +1,11 @@
 //! Builds a host's mount namespace: the machine's file system read-only, with some private directories and files.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
 use std::fmt::Write;
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
@@ -15,14 +14,14 @@ use nix::libc;
 use nix::mount::{MsFlags, mount};
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::{getegid, geteuid};
-use paxosctl_sim::mount_table::unescape;
 
 use super::init_protocol::Setup;
-use super::mounts::{bind, create_mount_point, fd_path, mount_tmpfs, open, set_mount_flags};
+use super::mounts::{
+    PRIVATE_DIRS, bind, create_mount_point, fd_path, mount_table, mount_tmpfs, open,
+    set_mount_flags,
+};
 use crate::error::{SetupFailure, SetupStep};
 
-/// Directories that are an empty tmpfs in every host.
-pub(crate) const PRIVATE_DIRS: [&str; 3] = ["/run", "/tmp", "/var/tmp"];
 /// Devices in the private `/dev`, if the machine has them.
 const DEVICES: [&str; 8] = [
     "null", "zero", "full", "random", "urandom", "tty", "net/tun", "fuse",
@@ -197,19 +196,6 @@ pub(super) fn mount_fuse(dir: &Path, access: &str) -> Result<File, SetupFailure>
     mount(Some("paxosctl"), dir, kind, flags, Some(&*options))
         .map_err(|errno| SetupFailure::new(SetupStep::Disk, dir.display().to_string(), errno))?;
     Ok(fuse)
-}
-
-/// The mount points that this process sees, each with its options.
-pub(super) fn mount_table() -> Result<Vec<(PathBuf, Vec<u8>)>, SetupFailure> {
-    const MOUNTS: &str = "/proc/self/mountinfo";
-    let mounts =
-        fs::read(MOUNTS).map_err(|error| SetupFailure::io(SetupStep::Mount, MOUNTS, &error))?;
-    let entries = mounts.split(|&byte| byte == b'\n').filter_map(|line| {
-        let mut fields = line.split(|&byte| byte == b' ').skip(4);
-        let path = PathBuf::from(OsString::from_vec(unescape(fields.next()?)));
-        Some((path, fields.next()?.to_vec()))
-    });
-    Ok(entries.collect())
 }
 
 /// Makes every mount read-only except these. Otherwise root could write everywhere, and a system under test would work

@@ -1,13 +1,31 @@
-//! Wrappers for `mount` whose errors name the path.
+//! The mount table, and wrappers for `mount` whose errors name the path.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::os::fd::AsRawFd;
+use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
 use nix::mount::{MsFlags, mount};
+use paxosctl_sim::mount_table::unescape;
 
 use crate::error::{SetupFailure, SetupStep};
+
+/// Directories that are an empty tmpfs in every host.
+pub(crate) const PRIVATE_DIRS: [&str; 3] = ["/run", "/tmp", "/var/tmp"];
+
+/// The mount points that this process sees, each with its options.
+pub(super) fn mount_table() -> Result<Vec<(PathBuf, Vec<u8>)>, SetupFailure> {
+    const MOUNTS: &str = "/proc/self/mountinfo";
+    let mounts =
+        fs::read(MOUNTS).map_err(|error| SetupFailure::io(SetupStep::Mount, MOUNTS, &error))?;
+    let entries = mounts.split(|&byte| byte == b'\n').filter_map(|line| {
+        let mut fields = line.split(|&byte| byte == b' ').skip(4);
+        let path = PathBuf::from(OsString::from_vec(unescape(fields.next()?)));
+        Some((path, fields.next()?.to_vec()))
+    });
+    Ok(entries.collect())
+}
 
 /// Creates a file or directory to mount on.
 pub fn create_mount_point(path: &Path, dir: bool) -> Result<(), SetupFailure> {

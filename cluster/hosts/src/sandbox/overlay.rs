@@ -13,8 +13,7 @@ use nix::sys::statfs::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::filesystem::{PRIVATE_DIRS, mount_table};
-use super::mounts::{bind, fd_path};
+use super::mounts::{PRIVATE_DIRS, bind, fd_path, mount_table};
 use crate::disk::{copy_exactly, set_extra};
 use crate::error::{SetupFailure, SetupStep};
 
