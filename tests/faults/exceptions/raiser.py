@@ -30,7 +30,7 @@ def fail(place: str) -> None:
     except ValueError:
         if MODE == "uncaught":
             raise
-        logging.exception("handled")
+        logging.getLogger().exception("handled")
 
 
 def in_thread(target: Callable[[], object]) -> threading.Thread:
@@ -87,9 +87,11 @@ def handler() -> None:
             fail("handler")
             raise BrokenPipeError("the client has gone")
 
-    with socketserver.TCPServer(("127.0.0.1", 0), Handler) as server:
-        with socket.create_connection(server.socket.getsockname()):
-            server.handle_request()
+    with (
+        socketserver.TCPServer(("127.0.0.1", 0), Handler) as server,
+        socket.create_connection(server.socket.getsockname()),
+    ):
+        server.handle_request()
 
 
 def wsgi() -> None:
@@ -135,7 +137,7 @@ if MODE == "handled":
     try:
         raise KeyError("at the top level")
     except KeyError:
-        logging.exception("handled")
+        logging.getLogger().exception("handled")
 for name in sys.argv[2:]:
     PLACES[name]()
 if "in-child" not in sys.argv:
