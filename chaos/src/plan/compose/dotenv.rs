@@ -48,14 +48,15 @@ pub fn dotenv_passwords(dir: &Path) -> BTreeSet<String> {
 /// a name may also be that of a limit, a file or a page.
 fn is_password(name: &str, value: &str) -> bool {
     let name = name.to_uppercase();
-    let is_named = name.split(['_', '.', '-']).any(|word| {
-        ["PASS", "PASSWD", "PASSWORD", "SECRET"]
-            .iter()
-            .any(|end| word.ends_with(end))
-    });
+    let mut words = name.split(|ch: char| !ch.is_alphabetic());
+    let is_named = name.contains("PASSW")
+        || name.contains("SECRET")
+        || words.any(|word| word.ends_with("PASS") || word.ends_with("PWD"));
+    // A key in base64 may begin with a slash too.
+    let is_path = value.starts_with(['/', '.']) && !value.contains(char::is_uppercase);
     let is_setting = value.len() < MIN_PASSWORD_BYTES
         || value.parse::<u32>().is_ok()
-        || value.starts_with(['/', '.'])
+        || is_path
         || value.contains("://");
     is_secret_variable(&name, value) || (is_named && !is_setting)
 }
@@ -80,6 +81,8 @@ mod tests {
             (b"set -a\nAPI_KEY=after-a-command", "after-a-command"),
             (b"set -e\nSECRET_KEY_BASE=of-rails", "of-rails"),
             (b"DBPASS=one-word", "one-word"),
+            (b"DBPWD2=numbered", "numbered"),
+            (b"clientSecretValue=/q7Zx+1", "/q7Zx+1"),
             (b"# caf\xe9\nDB_PASS=after-latin-1", "after-latin-1"),
             (b"TLS_KEY=\"first line\nsecond\"", "first line\nsecond"),
         ] {
