@@ -238,7 +238,7 @@ fn files_beside_the_scripts_are_restored_and_reach_the_control() {
 }
 
 #[apply(simulated!)]
-fn a_retry_does_not_meet_the_files_of_the_failed_attempt() {
+fn the_files_of_a_failed_attempt_decide_no_verdict() {
     let shop = Shop::new()
         .check(
             "once",
@@ -250,6 +250,11 @@ fn a_retry_does_not_meet_the_files_of_the_failed_attempt() {
             "",
             &format!("cd /tmp; {COMPARE}; : >sold; {VERDICT}"),
         )
+        .check(
+            "collector",
+            "",
+            "redis-cli -h $HOST incr sent >>received; grep -qx 1 received && grep -qx 3 received",
+        )
         // The server answers this one correctly from its second attempt on.
         .check(
             "late",
@@ -258,7 +263,12 @@ fn a_retry_does_not_meet_the_files_of_the_failed_attempt() {
         );
     shop.workdir
         .write_script("sell", &SELL.replace(">>sold", "| tee -a /tmp/sold >>sold"));
-    let expected = [("once", VIOLATED), ("private", VIOLATED), ("late", HOLDS)];
+    let expected = [
+        ("once", "command-flaky"),
+        ("collector", HOLDS),
+        ("private", VIOLATED),
+        ("late", HOLDS),
+    ];
     assert_results(shop.run(VOLATILE).expect_code(1), &expected);
 }
 

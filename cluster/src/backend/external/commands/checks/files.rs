@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::junit::Report;
+use super::round::Purpose;
 use super::snapshot::{Contents, Listing, Version, remove};
 use crate::backend::external::commands::workspace::StateDir;
 use crate::private_fs;
@@ -32,11 +33,30 @@ pub(super) struct Files {
     /// The load's entries before each check's first attempt, by the check's index.
     baselines: BTreeMap<usize, Listing>,
     /// The entries that the attempts of each check have created.
-    created: BTreeMap<usize, BTreeSet<PathBuf>>,
+    created: BTreeMap<usize, Created>,
     /// The directory of a node that runs both a check and the load, with its listing before the check's first attempt.
     node_dirs: BTreeMap<usize, (PathBuf, Listing)>,
     /// The entries that were restored for a check, and that its next attempt did not change again.
     unattributed: BTreeMap<usize, BTreeSet<PathBuf>>,
+}
+
+/// The entries that the attempts of one check have created.
+#[derive(Debug, Default)]
+struct Created {
+    paths: BTreeSet<PathBuf>,
+    /// Their size after its first attempt.
+    first_bytes: Option<u64>,
+    was_removed: bool,
+}
+
+impl Created {
+    fn bytes(&self, listing: &Listing) -> u64 {
+        let lengths = self
+            .paths
+            .iter()
+            .filter_map(|path| listing.entries.get(path)?.length());
+        lengths.sum()
+    }
 }
 
 impl Files {
@@ -105,12 +125,21 @@ impl Files {
         Ok(())
     }
 
-    /// Removes what the earlier attempts of a check have created, unless another process may have created it.
-    pub fn remove_created(&mut self, check: usize) {
-        let created = self.created.remove(&check).unwrap_or_default();
-        if created.is_empty() || self.has_other_writers {
+    /// Removes what the earlier attempts of a check have created, so that neither a leftover causes its failure nor a cursor its success.
+    ///
+    /// Files that have grown until a success may hold what the check has consumed from the system, and stay. So do all files if
+    /// another process may have created them.
+    pub fn remove_created(&mut self, check: usize, purpose: Purpose) {
+        let Some(created) = self.created.get_mut(&check) else {
+            return;
+        };
+        let has_grown =
+            !created.was_removed && Some(created.bytes(&self.latest)) > created.first_bytes;
+        if self.has_other_writers || (purpose == Purpose::Confirmation && has_grown) {
             return;
         }
+        created.was_removed = true;
+        let created = std::mem::take(&mut created.paths);
         // Another check may have replaced a directory by a link, which a listing does not follow.
         for path in created
             .iter()
@@ -138,7 +167,9 @@ impl Files {
         }
         let changed = paths(self.latest.difference(&before));
         let new = changed.filter(|path| !before.entries.contains_key(path));
-        self.created.entry(check).or_default().extend(new);
+        let created = self.created.entry(check).or_default();
+        created.paths.extend(new);
+        created.first_bytes = created.first_bytes.or(Some(created.bytes(&self.latest)));
         Report::read(&self.latest, &before)
     }
 

@@ -73,7 +73,10 @@ impl Report {
     /// Why the report is no evidence of a success, and whether it shows a failure.
     pub fn objection(&self) -> Option<(&'static str, bool)> {
         if self.has_contradiction {
-            Some(("a test that both failed and passed in its reports", false))
+            Some((
+                "a test that failed in one report and passed in another (let a rerun overwrite its report, or exit with an error)",
+                false,
+            ))
         } else if !self.failed_tests.is_empty() {
             Some(("a failed test in its report", true))
         } else if self.has_unreadable_failure {
@@ -140,7 +143,12 @@ impl Report {
         let suite = case.parent().and_then(|suite| suite.attribute("name"));
         let id = format!(
             "{:?}",
-            [suite, case.attribute("classname"), case.attribute("name")]
+            [
+                suite,
+                case.attribute("file"),
+                case.attribute("classname"),
+                case.attribute("name")
+            ]
         );
         self.has_contradiction |= self
             .earlier_results

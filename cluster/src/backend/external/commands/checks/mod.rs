@@ -220,9 +220,8 @@ impl Commands {
                 .files
                 .watch_node(index, reach(node, short_dir(host)));
         }
-        // A check that examines the system must do so afresh, without a cursor or a list of its earlier findings.
-        if self.checks.dependent.contains(&index) {
-            self.checks.files.remove_created(index);
+        if let Some(purpose) = self.checks.round.purpose(index) {
+            self.checks.files.remove_created(index, purpose);
         }
         let entry = &mut self.entries[index];
         if let Err(reason) = self

@@ -44,6 +44,15 @@ pub(super) enum Decision {
     Undecided,
 }
 
+/// What an attempt is to show about a check that has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// That its latest success lasts.
+    Confirmation,
+    /// That it fails for good. A failure of this attempt is a violation.
+    Accusation,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Round {
     /// The undecided checks, by their indexes.
@@ -106,6 +115,18 @@ impl Round {
         let is_brief = progress.retry == Retry::Briefly && !progress.has_succeeded;
         progress.is_late = is_late || (is_brief && elapsed >= EXPECTED_FAILURE_PERIOD);
         progress.ended_at.is_none_or(|ended| now >= ended + pause)
+    }
+
+    /// The purpose of the attempt that has just begun. `None` for a first attempt and an ordinary retry.
+    pub fn purpose(&self, index: usize) -> Option<Purpose> {
+        let progress = self
+            .open
+            .get(&index)
+            .filter(|progress| progress.has_failed)?;
+        if progress.streak > 0 {
+            return Some(Purpose::Confirmation);
+        }
+        (progress.is_late && !progress.has_succeeded).then_some(Purpose::Accusation)
     }
 
     pub fn end_attempt(&mut self, index: usize, result: AttemptResult, now: Duration) -> Decision {

@@ -26,7 +26,10 @@ impl Symptom {
             .chain(failed_tests.iter().map(String::as_str));
         (!lines.is_empty()).then(|| Symptom {
             status: status.to_owned(),
-            words: texts.flat_map(without_numbers).collect(),
+            words: texts
+                .flat_map(str::split_whitespace)
+                .map(without_numbers)
+                .collect(),
         })
     }
 
@@ -42,18 +45,18 @@ impl Symptom {
     }
 }
 
-/// The words of a line, without decimal and hexadecimal numbers, and without the punctuation that separates or pads them.
-fn without_numbers(line: &str) -> Vec<String> {
-    let is_number = |word: &str| {
-        let digits = word.trim_start_matches("0x");
-        word.contains(|ch: char| ch.is_ascii_digit())
+/// A word without its decimal and hexadecimal numbers, and without the punctuation that separates or pads them.
+fn without_numbers(word: &str) -> String {
+    let is_number = |part: &str| {
+        let digits = part.trim_start_matches("0x");
+        part.contains(|ch: char| ch.is_ascii_digit())
             && digits.chars().all(|ch| ch.is_ascii_hexdigit())
     };
-    let words = line.split(|ch: char| !ch.is_alphanumeric());
-    let words = words
-        .filter(|word| !is_number(word))
-        .map(|word| word.replace(char::is_numeric, ""));
-    Vec::from_iter(words.filter(|word| !word.is_empty()))
+    let parts = word.split(|ch: char| !ch.is_alphanumeric());
+    let parts = parts.filter(|part| !is_number(part));
+    parts
+        .map(|part| part.replace(char::is_numeric, ""))
+        .collect()
 }
 
 #[cfg(test)]
@@ -63,7 +66,7 @@ mod tests {
     #[test]
     fn a_word_that_varies_between_controls_may_differ() {
         let of = |output| Symptom::new("exit 1", output, &[]).expect("an output");
-        let (first, second) = (of("tmp.kQz: missing"), of("tmp.Wtr: missing"));
+        let (first, second) = (of("tmp.kQz: missing"), of("tmp.W_t-r: missing"));
         assert!(of("tmp.pYg: missing").is_shown_by(&first, &second));
         assert!(!of("tmp.pYg: wrong").is_shown_by(&first, &second));
         assert!(!of("tmp.pYg: missing").is_shown_by(&first, &first));
