@@ -114,7 +114,7 @@ fn only_a_file_that_a_check_needs_must_survive_a_restart() {
 #[apply(costly!)]
 #[apply(simulated!)]
 fn results_that_a_restart_removed_prevent_a_pass() {
-    let verify = format!("cat results/* >confirmed\n{STORED_ONCE}");
+    let verify = format!("cat results/*-* >confirmed\n{STORED_ONCE}");
     let run_with = |at_start| {
         let after_each = "echo $item >results/$item";
         Load {
@@ -126,9 +126,9 @@ fn results_that_a_restart_removed_prevent_a_pass() {
     };
     assert_inconclusive(
         &run_with("rm -rf results; mkdir results"),
-        "it reads results/",
+        "it reads results",
     );
-    let output = run_with("mkdir -p results; rm -f pid.*; echo $$ >pid.$$");
+    let output = run_with("mkdir -p results; rm -f results/*.pid; echo x >results/$$.pid");
     let result = &output.expect_code(0).stdout;
     assert!(result.contains("before an earlier restart"), "{result}");
 }

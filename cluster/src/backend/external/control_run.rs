@@ -80,6 +80,9 @@ fn run_without_faults(
         &mut |_| {},
         &is_stopped,
     ) {
+        RunOutcome::Complete if backend.commands.has_deviated_from_original() => {
+            Err("the load did not exit when it lost its connections".into())
+        }
         RunOutcome::Complete => backend
             .commands
             .summary()

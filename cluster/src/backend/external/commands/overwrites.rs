@@ -2,7 +2,7 @@
 //!
 //! A file is overwritten if its earlier contents are no prefix of its present ones, and the restarted load has not read it first. A load
 //! that reads its state before it replaces it carries that state forward. A file that is removed counts as overwritten by
-//! the new files in its directory.
+//! new files with similar paths, and a subdirectory that lost all its files as overwritten itself.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,8 +28,8 @@ pub(super) struct Overwrites {
     latest: Option<Baseline>,
     /// The overwritten files, each with the checks that have not seen its earlier contents.
     lost: BTreeMap<FileId, BTreeSet<usize>>,
-    /// The directories from which a restart has removed a file, with the checks that have not seen it.
-    cleared_dirs: BTreeMap<FileId, BTreeSet<usize>>,
+    /// The patterns of the files that a restart has removed, with the checks that have not seen them.
+    removed: BTreeMap<(usize, String), BTreeSet<usize>>,
     /// The reads of the final check that is running.
     check_reads: Option<FirstAccess>,
 }
@@ -65,18 +65,31 @@ impl Overwrites {
             return;
         };
         let (carried, checks) = (baseline.reads.read_files(), &baseline.uninformed_checks);
+        let (mut destroyed, mut removed_from, mut kept_in) =
+            (Vec::new(), BTreeSet::new(), BTreeSet::new());
         for (file, length, sum) in &baseline.files {
-            let uninformed = match checksum(&path_of(file, dirs), *length) {
-                _ if carried.contains(file) => continue,
-                Ok(now) if now == Some(*sum) => continue,
-                Ok(_) => self.lost.entry(file.clone()),
-                Err(_) => self.cleared_dirs.entry(parent_of(file)),
-            };
-            uninformed.or_default().extend(checks);
+            match checksum(&path_of(file, dirs), *length) {
+                _ if carried.contains(file) => {}
+                Ok(now) if now == Some(*sum) => kept_in.extend([parent_of(file)]),
+                Ok(_) => destroyed.push(file.clone()),
+                Err(_) => {
+                    removed_from.insert(parent_of(file));
+                    self.removed
+                        .entry(pattern_of(file))
+                        .or_default()
+                        .extend(checks);
+                }
+            }
+        }
+        // Every check reads something at the top of its working directory.
+        let cleared = removed_from.difference(&kept_in).cloned();
+        destroyed.extend(cleared.filter(|(_, dir)| !dir.as_os_str().is_empty()));
+        for file in destroyed {
+            self.lost.entry(file).or_default().extend(checks);
         }
         let earlier = BTreeSet::from_iter(baseline.files.iter().map(|(file, ..)| file));
         for (file, _) in list_files(dirs) {
-            if let Some(checks) = self.cleared_dirs.get(&parent_of(&file))
+            if let Some(checks) = self.removed.get(&pattern_of(&file))
                 && !earlier.contains(&file)
             {
                 self.lost.entry(file).or_default().extend(checks);
@@ -108,6 +121,20 @@ impl Overwrites {
     }
 }
 
+/// A file's path without the words that vary between instances: PIDs, times and IDs.
+fn pattern_of((dir, path): &FileId) -> (usize, String) {
+    let is_variable = |word: &str| {
+        word.contains(|ch: char| ch.is_ascii_digit())
+            || word.chars().all(|ch| ch.is_ascii_hexdigit())
+    };
+    let path = path.to_string_lossy();
+    let words = path.split(|ch: char| !ch.is_alphanumeric());
+    (
+        *dir,
+        Vec::from_iter(words.map(|word| if is_variable(word) { "" } else { word })).join("/"),
+    )
+}
+
 fn parent_of((dir, path): &FileId) -> FileId {
     (*dir, path.parent().unwrap_or(path).to_owned())
 }
@@ -116,7 +143,7 @@ fn path_of((dir, path): &FileId, dirs: &[StateDir]) -> PathBuf {
     dirs[*dir].view.join(path)
 }
 
-/// The files that are not empty, with their lengths. The most recent come first.
+/// The regular files, with their lengths. The most recent come first.
 pub(super) fn list_files(dirs: &[StateDir]) -> Vec<(FileId, u64)> {
     let mut files = Vec::new();
     for (index, dir) in dirs.iter().enumerate() {
@@ -132,7 +159,7 @@ pub(super) fn list_files(dirs: &[StateDir]) -> Vec<(FileId, u64)> {
                     // A host's /tmp has mounts of the machine's files.
                     Ok(found) if Some(found.dev()) != device => {}
                     Ok(found) if found.is_dir() => open.push(path),
-                    Ok(found) if found.is_file() && found.len() > 0 => {
+                    Ok(found) if found.is_file() => {
                         files.push((Reverse(found.modified().ok()), (index, path), found.len()));
                     }
                     _ => {}

@@ -23,7 +23,7 @@ use crate::clock::monotonic;
 
 /// A replayed instance runs for up to this much longer than the original, so that it gets at least as far.
 const REPLAY_MARGIN: Duration = Duration::from_secs(1);
-/// A replayed instance that outlasts the loss of its connections by this time is interrupted.
+/// A replayed instance that outlasts the loss of its connections by this time, plus its original's duration, is interrupted.
 const DISCONNECT_TIME: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
@@ -43,6 +43,8 @@ pub(super) struct Restarts {
     replay: Option<BTreeMap<usize, VecDeque<LoadInstance>>>,
     /// In a control, the hosts whose connections are reset and refused.
     disconnected: BTreeSet<String>,
+    /// Whether a replayed instance had to be interrupted, although its original exited by itself.
+    has_deviated: bool,
 }
 
 impl Commands {
@@ -63,6 +65,10 @@ impl Commands {
             }
         }
         self.restarts.replay = Some(replay);
+    }
+
+    pub fn has_deviated_from_original(&self) -> bool {
+        self.restarts.has_deviated
     }
 
     /// Whether the load may have changed the system.
@@ -157,12 +163,17 @@ impl Commands {
                 continue;
             }
             let host = &self.entries[execution.entry].place.host;
-            let may_disconnect =
-                now < due + DISCONNECT_TIME && self.hosts.iter().any(|own| own.name == *host);
+            let is_own_host = self.hosts.iter().any(|own| own.name == *host);
             match original.ending {
                 LoadEnding::Killed => execution.cut_at = Some(Duration::ZERO),
-                LoadEnding::Failed if may_disconnect => disconnected.extend([host.clone()]),
-                LoadEnding::Failed | LoadEnding::Stopped => self.interrupt_command(index, nodes),
+                // The original cannot have retried for longer than it ran.
+                LoadEnding::Failed if is_own_host && now < due + lasted + DISCONNECT_TIME => {
+                    disconnected.insert(host.clone());
+                }
+                ending => {
+                    self.restarts.has_deviated |= is_own_host && ending == LoadEnding::Failed;
+                    self.interrupt_command(index, nodes);
+                }
             }
         }
         if disconnected != self.restarts.disconnected {
@@ -260,7 +271,9 @@ impl Commands {
             return;
         }
         let files = list_files(&self.load_dirs(nodes)).into_iter();
-        self.restarts.earlier_files = files.map(|(file, _)| file).collect();
+        self.restarts.earlier_files = files
+            .filter_map(|(file, length)| (length > 0).then_some(file))
+            .collect();
         let record = &mut self.restarts.record;
         for (index, entry) in self.entries.iter_mut().enumerate() {
             entry.command.role.clone_from(&entry.tally.role);
@@ -277,7 +290,7 @@ impl Commands {
     pub(super) fn begin_second_round(&mut self, nodes: &Nodes) {
         let mut files = list_files(&self.load_dirs(nodes)).into_iter();
         self.restarts.has_added_files =
-            files.any(|(file, _)| !self.restarts.earlier_files.contains(&file));
+            files.any(|(file, length)| length > 0 && !self.restarts.earlier_files.contains(&file));
         self.begin_checks(nodes);
     }
 
