@@ -142,6 +142,32 @@ fn a_server_stops_one_process_at_a_time() {
 }
 
 #[apply(slow!)]
+fn each_process_has_the_whole_grace_period() {
+    let server = |first: &str, last: &str| {
+        format!(
+            "servers:
+    count: 1
+    stop_grace_period: 2s
+    start: {{web: 'SERVER {first}', jobs: 'SERVER port=7001 {last}'}}
+    ready: [{{tcp: 7000}}, {{tcp: 7001}}]"
+        )
+    };
+    let restart = "{at: 200ms, restart: s1}";
+    let is_killed = |result: &Value| result["notes"].to_string().contains("was killed");
+    in_virtual_time(|| {
+        let slow = run(&server("drains_for=1.5", "drains_for=1.5"), restart);
+        assert!(!is_killed(&slow), "{slow}");
+        // The exception shows that the first process has drained after the kill of the last.
+        let stuck = run(
+            &server("drains_for=1.5 buggy_stop", "drains_for=60"),
+            restart,
+        );
+        assert!(is_killed(&stuck), "{stuck}");
+        assert!(stuck["checks"].to_string().contains("KeyError"), "{stuck}");
+    });
+}
+
+#[apply(slow!)]
 fn a_setup_runs_once_between_two_roles() {
     let app = "app: {count: 1, start: 'SERVER reads={shared}/schema'}";
     let kill = "{at: 500ms, kill: 'db,app', restart_after: 200ms}";
@@ -177,7 +203,9 @@ fn a_role_that_nothing_connects_to_need_not_listen() {
         )
     };
     in_virtual_time(|| {
-        assert_passes(&roles(""), "{at: 500ms, kill: jobs, restart_after: 200ms}");
+        let result = run(&roles(""), "{at: 500ms, kill: jobs, restart_after: 200ms}");
+        assert_eq!(result["verdict"], "pass", "{}", result["reasons"]);
+        assert!(result["notes"].to_string().contains("s2 counted as ready"));
         let output = workdir(&roles("queue={jobs.ip}"), "").run(&["run", "plan.yaml"]);
         let stderr = &output.expect_code(3).stderr;
         assert!(stderr.contains("not listening"), "{stderr}");

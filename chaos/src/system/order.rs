@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Description, ServerSpec, StartCondition};
+use super::{Description, StartCondition};
 use crate::name::server_of;
 
 /// Something that must be up first: a server, a sidecar, or all servers of a role or shard.
@@ -32,23 +32,15 @@ struct Node {
     name: String,
     /// `None` for a sidecar.
     role: Option<String>,
-    /// The settings of a Compose service, in a system without roles.
-    service: Option<ServerSpec>,
+    /// The stem of its Compose service, in a system without roles. One image may serve as several applications.
+    service: Option<String>,
     dependencies: Vec<Dependency>,
 }
 
-/// Whether two Compose services are copies of one program: their names differ only in a number or a single letter, as
-/// `kv1` and `kv-b` do, or they run the same command in the same image.
-fn are_alike(one: &ServerSpec, other: &ServerSpec) -> bool {
-    let stem = |spec: &ServerSpec| {
-        let name = spec.options.service.as_deref().unwrap_or_default();
-        let words = name.split(|ch: char| !ch.is_alphabetic());
-        String::from_iter(words.filter(|word| word.len() > 1))
-    };
-    stem(one) == stem(other)
-        || (one.container.image == other.container.image
-            && one.container.entrypoint == other.container.entrypoint
-            && one.start == other.start)
+/// A Compose service's name without numbers and single letters: `kv` for both `kv1` and `kv-b`.
+fn service_stem(name: &str) -> String {
+    let words = name.split(|ch: char| !ch.is_alphabetic());
+    words.filter(|word| word.len() > 1).collect()
 }
 
 /// The servers and sidecars of a cluster, with what each depends on.
@@ -72,8 +64,9 @@ impl DependencyOrder {
         let names = names.chain(description.sidecars.keys().cloned());
         let nodes = names.map(|name| Node {
             role: layout.group_of(&name).map(|group| group.role.clone()),
-            service: Some(description.server_spec(&name))
-                .filter(|spec| spec.options.service.is_some() && description.roles().is_empty()),
+            service: (description.server_spec(&name).options.service)
+                .filter(|_| description.roles().is_empty())
+                .map(|service| service_stem(&service)),
             dependencies: (description.server_spec(&name).dependencies())
                 .map(|(other, until)| resolve(other, until))
                 .collect(),
@@ -159,10 +152,7 @@ impl DependencyOrder {
         let (Some(one), Some(other)) = (self.node(one), self.node(other)) else {
             return false;
         };
-        let services = one.service.as_ref().zip(other.service.as_ref());
-        one.role.is_some()
-            && one.role == other.role
-            && services.is_none_or(|(one, other)| are_alike(one, other))
+        one.role.is_some() && one.role == other.role && one.service == other.service
     }
 
     /// The first node that depends on itself.

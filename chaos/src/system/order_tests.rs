@@ -44,7 +44,7 @@ fn a_restart_waits_for_indirect_dependencies_of_the_same_fault_but_not_for_peers
 }
 
 #[test]
-fn compose_services_are_peers_only_if_they_are_copies_of_one_program() {
+fn compose_services_are_peers_only_if_their_names_have_one_stem() {
     let order = order(
         "servers: {count: 5, image: kv}
 only:
@@ -56,7 +56,7 @@ only:
     );
     let all = names("s1 s2 s3 s4 s5");
     let waiting = (all.iter()).filter(|node| !order.restart_after(node, &all).is_empty());
-    assert_eq!(Vec::from_iter(waiting), ["s4", "s5"]);
+    assert_eq!(Vec::from_iter(waiting), ["s3", "s4", "s5"]);
 }
 
 #[test]

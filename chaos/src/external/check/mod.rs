@@ -173,6 +173,13 @@ fn notes(
     notes.extend(forced_stops::notes(context));
     notes.extend(commands::notes(context));
     notes.extend(restores::notes(context));
+    let assumed = &context.circumstances.assumed_ready;
+    if !assumed.is_empty() {
+        notes.push(format!(
+            "{} counted as ready after a restart only by running for 3 s, so a later failure to start may be missed; set `ready`, such as {{prints: started}}",
+            paxosctl_text::sanitize(&assumed.join(", "))
+        ));
+    }
     if context.circumstances.has_unobserved_children {
         notes.push(
             "the crashes of child processes were not observed, which needs Linux 6.15 and seccomp"

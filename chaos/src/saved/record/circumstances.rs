@@ -57,6 +57,9 @@ pub struct Circumstances {
     /// The servers whose readiness probe did not pass after healing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unready: Vec<String>,
+    /// The servers without `ready` that counted as ready after a restart only because they kept running.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub assumed_ready: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub digests: Option<Box<super::Digests>>,
     #[serde(skip_serializing_if = "Option::is_none")]

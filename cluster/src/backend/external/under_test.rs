@@ -177,8 +177,10 @@ impl Backend for ExternalBackend {
         }
         let events = self.triggers.take_event_counter();
         let observed = self.monitors.finish(events, &mut self.nodes, &self.journal);
+        let assumed = self.nodes.all().filter(|node| node.is_assumed_ready);
         Circumstances {
             recreations,
+            assumed_ready: assumed.map(|node| node.name.clone()).collect(),
             commands: self.commands.summary(),
             unmatched_answer: self.nodes.map().pointer_evidence.unmatched().map(Box::new),
             ..observed

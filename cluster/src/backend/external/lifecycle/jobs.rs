@@ -180,6 +180,14 @@ fn exit_change(
             _ => status.to_string(),
         }));
     }
+    // The grace period begins anew for each process of a server.
+    let kill_at = match (grace_period, process, server.sandbox.kill_at()) {
+        (Some(_), None, Some(current)) => {
+            server.advance_shutdown(current);
+            server.sandbox.kill_at().unwrap_or(current)
+        }
+        _ => kill_at,
+    };
     if now >= kill_at {
         // Repeat the signal: a killed process may have just started waiting for an fsync.
         server.signal(process, Signal::SIGKILL);

@@ -12,7 +12,6 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use nix::sys::signal::Signal;
 use paxosctl_engine::fault::Upgrade;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::saved::record::SidecarState;
@@ -247,10 +246,8 @@ impl Nodes {
             };
             if server.exit_status(None).is_some() {
                 server.sandbox.reset();
-            } else if monotonic() >= deadline {
-                server.signal(None, Signal::SIGKILL);
-            } else if server.is_stop_step_over() {
-                server.stop_next_process();
+            } else {
+                server.advance_shutdown(deadline);
             }
         }
     }

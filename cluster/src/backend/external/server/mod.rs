@@ -99,6 +99,8 @@ pub struct Server {
     pub has_earlier_data: bool,
     /// Whether it was seen with a TCP or UDP socket since its last start.
     pub has_used_network: bool,
+    /// Whether it has counted as ready after a restart only because it kept running.
+    pub is_assumed_ready: bool,
     /// Monotonic time of the last start.
     pub started_at: Duration,
     /// Monotonic time at which it became ready. `None` while it is starting.
@@ -199,6 +201,7 @@ impl Server {
             http_requests: HttpRequests::default(),
             has_earlier_data: false,
             has_used_network: false,
+            is_assumed_ready: false,
             started_at: Duration::ZERO,
             ready_at: None,
             restarts: 0,

@@ -192,7 +192,7 @@ impl Prober {
 
     /// Whether the server listens on a port that its clients or its image expect, or has listened on others for a
     /// while. A server that nothing connects to need only keep running.
-    fn listens(&mut self, server: &Server, map: &NodeMap) -> Result<bool, String> {
+    fn listens(&mut self, server: &mut Server, map: &NodeMap) -> Result<bool, String> {
         let open = open_ports(server, map)?;
         let exposed = server
             .rootfs
@@ -205,10 +205,13 @@ impl Prober {
             && *(self.may_not_listen)
                 .get_or_insert_with(|| map.description.may_not_listen(&server.name))
         {
+            server.is_assumed_ready |= open.is_empty() && server.restarts > 0;
             return Ok(true);
         }
         if open.is_empty() {
-            return Err("it is not listening on any port yet".to_owned());
+            return Err(
+                "it is not listening on any port yet; if it never does, set `ready`".to_owned(),
+            );
         }
         let since = *self.listens_since.get_or_insert_with(monotonic);
         let is_there = expected.is_empty() || expected.iter().any(|port| open.contains(port));

@@ -12,7 +12,7 @@ use paxosctl_sim::lineage::program_of;
 use super::{Server, ServerProcess};
 use crate::clock::monotonic;
 
-/// The time that a process gets in the final stop, and that a grace period reserves for each process whose turn is yet to come.
+/// The time that a process gets in the final stop.
 const STOP_STEP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A process's place in the shutdown of its server.
@@ -144,6 +144,34 @@ impl Server {
         }
     }
 
+    /// Advances a shutdown in which each process has the whole grace period. That of the current process ends at `kill_at`.
+    pub fn advance_shutdown(&mut self, kill_at: Duration) {
+        let is_overdue = monotonic() >= kill_at;
+        if self.next_to_stop().is_none() {
+            if is_overdue {
+                self.signal(None, Signal::SIGKILL);
+            }
+        } else if is_overdue || self.is_stop_step_over() {
+            if is_overdue {
+                self.kill_signalled();
+            }
+            self.stop_next_process();
+            let grace_period = self.spec.options.grace_period();
+            self.sandbox.stop_by(monotonic() + grace_period);
+        }
+    }
+
+    /// Kills the processes that have had their turn, with their descendants.
+    fn kill_signalled(&mut self) {
+        self.killed_at = Some(monotonic());
+        for (member, program) in self.members() {
+            let mut signalled = self.programs.iter().filter(|own| own.has_had_turn());
+            if signalled.any(|own| program == Some(own.inner_pid)) {
+                self.sandbox.host.signal(member, Signal::SIGKILL);
+            }
+        }
+    }
+
     /// Whether the process that was last asked to stop has exited with its descendants, or has had its time.
     pub fn is_stop_step_over(&mut self) -> bool {
         let current = self.programs.iter().find_map(|own| match own.stop_turn {
@@ -157,11 +185,7 @@ impl Server {
             process.ended.is_some() || process.is_daemon,
             Some(process.inner_pid),
         );
-        let queued = self.programs.iter().filter(|own| !own.has_had_turn());
-        let deadline = match self.sandbox.kill_at() {
-            Some(kill_at) => kill_at.saturating_sub(STOP_STEP_TIMEOUT * queued.count() as u32),
-            None => since + STOP_STEP_TIMEOUT,
-        };
+        let deadline = self.sandbox.kill_at().unwrap_or(since + STOP_STEP_TIMEOUT);
         if monotonic() >= deadline {
             true
         } else if self.next_to_stop().is_none() {
