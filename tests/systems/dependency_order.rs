@@ -141,7 +141,7 @@ fn a_server_stops_one_process_at_a_time() {
     in_virtual_time(processes_stop_last_written_first);
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn each_process_has_the_whole_grace_period() {
     let server = |first: &str, last: &str| {
         format!(
