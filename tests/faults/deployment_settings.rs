@@ -74,6 +74,16 @@ trap \"wait $job; exit\" TERM; echo working; wait'; exit";
     assert_eq!(violations(&result), ["work"], "{result}");
 }
 
+#[apply(slow!)]
+fn a_daemon_outlives_the_drain_of_the_main_process() {
+    let script = "busybox httpd -p 7001 -h /run/s1
+trap 'sleep 1; curl -fs 127.0.0.1:7001 && touch flushed; exit' TERM; echo working; sleep 99 & wait";
+    let check = "test -e /run/s2/flushed";
+    let result = simulate(script, "", "{at: 1s, restart: worker}", check);
+    assert_eq!(result["verdict"], "pass", "{result}");
+    assert!(!result.to_string().contains("was killed"), "{result}");
+}
+
 /// A worker that ends in this way when it cannot reach the queue.
 fn worker(ending: &str) -> String {
     format!("echo working; while curl -fs -o /dev/null $1; do sleep 0.5; done; {ending}")
@@ -127,6 +137,15 @@ fn a_python_program_that_logs_its_exception_and_exits_has_not_crashed() {
         (
             "logging.error('lost it', exc_info=True); sys.exit(1)",
             false,
+        ),
+        ("logging.exception(sys.exception()); sys.exit(1)", false),
+        (
+            "logging.error('job 7 stopped'); raise; logging.exception(f'job {7} failed')",
+            true,
+        ),
+        (
+            "logging.error('failed or stopped'); raise; logging.exception('failed')",
+            true,
         ),
         ("traceback.print_exc(); sys.exit(2)", false),
         ("logging.exception('lost it'); raise", true),

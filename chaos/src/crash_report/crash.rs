@@ -1,6 +1,7 @@
 //! Decides from a process's exit status and its last output whether it has crashed.
 
 use super::line::{FAULT_NAMES, reports_fault};
+use super::python_panics::guarding_script;
 use super::{ExitStatus, go, jvm, node, other_runtimes, python, rust};
 
 /// An exit that no program intends as an orderly one.
@@ -71,7 +72,8 @@ impl ExitStatus {
         let crash = self.crash(output)?;
         let has_own_code =
             matches!(self, ExitStatus::Code(code) if !python::UNCAUGHT_CODES.contains(code));
-        if !has_own_code && !python::is_logged(output, read_script) {
+        let script = guarding_script(output, read_script);
+        if !has_own_code && !script.is_some_and(|script| python::is_logged(output, &script)) {
             return Some(crash);
         }
         let others = output

@@ -221,6 +221,19 @@ impl Frame {
     }
 }
 
+/// The text of the script at whose top level the last traceback begins, if that script may have caught the exception.
+pub(super) fn guarding_script(
+    output: &[String],
+    read_script: impl Fn(&str) -> Option<String>,
+) -> Option<String> {
+    let heading = output.iter().rposition(|line| ends_with_heading(line))?;
+    let chain = Chain::read(output[heading..].iter().cloned())?;
+    let (_, PanicKind::TopLevel(frame)) = chain.panic(heading, std::iter::empty())? else {
+        return None;
+    };
+    read_script(&frame.file).filter(|script| !frame.is_unguarded(script))
+}
+
 /// Indents the lines after the last exception in a process's output, if it is known to be uncaught. They are the rest of its
 /// message, and at the margin they would look as if the process had gone on.
 pub fn indent_uncaught_message(output: &mut [String], is_uncaught: impl Fn(&PanicKind) -> bool) {

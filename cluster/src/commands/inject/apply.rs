@@ -212,7 +212,7 @@ fn prepare_upgrade(spec: &mut FaultSpec, description: &Description) -> Result<()
     if let Some(missing) = program.and_then(|program| missing_replacement(program, description)) {
         let reason = missing.install.map(|reason| format!(" ({reason})"));
         return Err(Failure::Usage(format!(
-            "cannot find the executable {}{}; no server was stopped",
+            "cannot find the executable {}; no server was stopped{}",
             message(&missing.program),
             reason.unwrap_or_default()
         )));

@@ -112,25 +112,34 @@ impl Server {
     fn signal_tree(&mut self, index: usize, includes_strays: bool) {
         let (signal, mut members) = (self.stop_signal(), self.members());
         let own = &self.programs[index];
-        members.retain(|&(member, program)| {
-            let is_stray = (self.programs.iter()).all(|own| Some(own.inner_pid) != program);
-            program == Some(own.inner_pid) || member == own.pid || (includes_strays && is_stray)
+        let is_own = |&(pid, program): &(Pid, _)| program == Some(own.inner_pid) || pid == own.pid;
+        let is_stray = |program| (self.programs.iter()).all(|own| Some(own.inner_pid) != program);
+        members.retain(|member| is_own(member) || (includes_strays && is_stray(member.1)));
+        let read = |&(pid, _): &(Pid, _)| Some((pid, Member::read(pid, signal)?));
+        let tree = BTreeMap::from_iter(members.iter().filter_map(read));
+        let parent = |pid: &Pid| Some(tree[pid].parent).filter(|parent| tree.contains_key(parent));
+        let lineage = |pid: Pid| std::iter::successors(Some(pid), parent).take(tree.len());
+        members.retain(|(pid, _)| tree.contains_key(pid));
+        let (orphans, attached): (Vec<_>, Vec<_>) = members.into_iter().partition(|member| {
+            is_own(member) && lineage(member.0).all(|ancestor| ancestor != own.pid)
         });
-        let read = |(pid, _)| Some((pid, Member::read(pid, signal)?));
-        let tree = BTreeMap::from_iter(members.into_iter().filter_map(read));
         let signalled = &mut self.programs[index].signalled;
         signalled.retain(|pid, _| tree.contains_key(pid));
-        let parent = |pid: &Pid| Some(tree[pid].parent).filter(|parent| tree.contains_key(parent));
-        for (&pid, member) in &tree {
-            let mut ancestors = std::iter::successors(parent(&pid), parent).take(tree.len());
-            let is_shielded = ancestors.any(|ancestor| {
-                *signalled
-                    .get(&ancestor)
-                    .unwrap_or(&tree[&ancestor].has_handler)
-            });
-            if !is_shielded && !signalled.contains_key(&pid) {
-                signalled.insert(pid, member.has_handler);
-                self.sandbox.host.signal(pid, signal);
+        for group in [attached, orphans] {
+            for (pid, _) in group {
+                let is_shielded = lineage(pid).skip(1).any(|ancestor| {
+                    *signalled
+                        .get(&ancestor)
+                        .unwrap_or(&tree[&ancestor].has_handler)
+                });
+                if !is_shielded && !signalled.contains_key(&pid) {
+                    signalled.insert(pid, tree[&pid].has_handler);
+                    self.sandbox.host.signal(pid, signal);
+                }
+            }
+            // A process that drains may still need a daemon.
+            if signalled.values().any(|has_handler| *has_handler) {
+                break;
             }
         }
     }
