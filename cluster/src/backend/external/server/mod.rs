@@ -139,6 +139,8 @@ struct ServerProcess {
     is_daemon: bool,
     /// Those of its processes that still run after the stop signal, each with whether it had a handler then.
     signalled: BTreeMap<Pid, bool>,
+    /// Monotonic time at which `signalled` was last updated.
+    scanned_at: Duration,
 }
 
 impl ServerProcess {
@@ -465,6 +467,7 @@ impl Server {
             ended: None,
             is_daemon: false,
             signalled: BTreeMap::new(),
+            scanned_at: Duration::ZERO,
         });
         Ok(pid)
     }

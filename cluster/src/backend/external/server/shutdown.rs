@@ -15,6 +15,9 @@ use crate::clock::monotonic;
 /// The time that a process gets in the final stop.
 const STOP_STEP_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The least time between two scans of a stopping program's processes. A scan reads `/proc`, which is slow in a simulation.
+const ORPHAN_SCAN_INTERVAL: Duration = Duration::from_millis(100);
+
 /// A process's place in the shutdown of its server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StopTurn {
@@ -111,6 +114,7 @@ impl Server {
     /// handles it. Such a process stops its own children, as Celery does, whereas a wrapper such as `sh -c` would orphan them.
     fn signal_tree(&mut self, index: usize, includes_strays: bool) {
         let (signal, mut members) = (self.stop_signal(), self.members());
+        self.programs[index].scanned_at = monotonic();
         let own = &self.programs[index];
         let is_own = |&(pid, program): &(Pid, _)| program == Some(own.inner_pid) || pid == own.pid;
         let is_stray = |program| (self.programs.iter()).all(|own| Some(own.inner_pid) != program);
@@ -147,7 +151,8 @@ impl Server {
     /// Sends the stop signal to the processes that a handler has left behind since the last call.
     pub(super) fn signal_orphans(&mut self) {
         for index in 0..self.programs.len() {
-            if !self.programs[index].signalled.is_empty() {
+            let own = &self.programs[index];
+            if !own.signalled.is_empty() && monotonic() >= own.scanned_at + ORPHAN_SCAN_INTERVAL {
                 self.signal_tree(index, false);
             }
         }
