@@ -60,6 +60,8 @@ impl Server {
                 continue;
             }
             running.ended = Some(status.clone());
+            // What it leaves behind is signalled at once.
+            running.scanned_at = Duration::ZERO;
             if !status.is_expected(running.ending) {
                 unexpected.push(self.exit_record(index, status));
             } else {
