@@ -58,7 +58,7 @@ fn a_stop_lasts_for_the_grace_period_and_a_kill_is_reported() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_stop_passes_through_wrappers_and_lets_a_handler_drain_its_children() {
     // The wrapper has no handler. The pool waits for its job, and leaves its helper behind.
     let script = "sh -c 'sleep 99 & (sleep 3 && touch drained) & job=$!

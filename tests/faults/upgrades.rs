@@ -163,7 +163,7 @@ fn a_directory_does_not_replace_an_executable() {
     assert!(message.contains("it is a directory"), "{message}");
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn only_a_migration_that_expands_the_schema_spares_the_running_release() {
     require(&[Need::Hosts, Need::Program("psql"), Need::Program("curl")]);
     for (plan, outcome) in [("migration", "violated"), ("migration-safe", "holds")] {

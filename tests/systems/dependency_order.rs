@@ -135,7 +135,7 @@ fn processes_stop_last_written_first() {
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_server_stops_one_process_at_a_time() {
     processes_stop_last_written_first();
     in_virtual_time(processes_stop_last_written_first);
