@@ -23,7 +23,7 @@ fn run_with_script(faults: &str, script: &str, expect: &str) -> Json {
     let workdir = Workdir::new();
     workdir.write_script(
         "server",
-        "#!/bin/sh\n[ $1 = s3 ] && trap ': >exit; date; sleep 1.5; exit' TERM\n\
+        "#!/bin/sh\n[ $1 = s3 ] && trap 'kill $!; : >exit; date; sleep 1.5; exit' TERM\n\
         redis-server --protected-mode no --appendonly yes --appendfsync always &\nwait; exit 3\n",
     );
     workdir.write_file(
