@@ -66,6 +66,9 @@ pub struct Circumstances {
     pub roll_call: Option<super::RollCall>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub commands: Option<Box<super::CommandSummary>>,
+    /// `None` if calls were not observed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub calls: Option<Box<super::CallLog>>,
     /// The occurrences of the named lines and file operations that were observed.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub events: BTreeMap<String, u64>,

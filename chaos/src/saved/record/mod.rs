@@ -2,6 +2,7 @@
 
 mod assertion;
 mod assertion_kind;
+mod calls;
 mod circumstances;
 mod clock_gaps;
 mod commands;
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
+pub use calls::{CallBatch, CallKind, CallLevel, CallLog, CallOrigin, CallOutcome};
 pub use circumstances::{
     AllowedExit, Circumstances, ClientOutage, CpuWait, CutWrite, ForcedStop, NameOutage,
     NewAddress, PresumedLeader, ProbeDelay, ProcessCrash, Recreation, Removal, RoleLeader,

@@ -1,0 +1,150 @@
+//! The calls that the switch has observed. A *call* is a request on a TCP connection and its response. docs/calls.md defines the terms.
+
+use serde::{Deserialize, Serialize};
+
+/// All calls of a run, from the start of the plan's time. Similar calls are merged, so that its size does not grow with their rate.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CallLog {
+    /// Two kinds may be equal, after a segment of their names has turned out to vary.
+    pub kinds: Vec<CallKind>,
+    /// In the order of `first_end_us`.
+    pub batches: Vec<CallBatch>,
+}
+
+/// The properties that the calls of a batch share.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CallKind {
+    pub origin: CallOrigin,
+    /// The names of the two hosts.
+    pub caller: String,
+    pub callee: String,
+    pub port: u16,
+    pub level: CallLevel,
+    /// A template, such as `POST /orders/?`. Below [`CallLevel::Request`], it names the port.
+    pub name: String,
+    /// Whether the request may change the callee's data. Only a decoded request can say so.
+    pub is_write: bool,
+    pub outcome: CallOutcome,
+    /// The status or error code, such as `503`, `40001` or `NOSCRIPT`, or the end of the connection, such as `reset`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
+}
+
+/// The kind of program that made a call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CallOrigin {
+    /// A load command or a template's driver, in a sandbox of the commands. Only these calls are judged.
+    Load,
+    /// A client process.
+    Client,
+    /// A check, or any other command that is no load.
+    Check,
+    /// A server or a sidecar, and whatever runs inside it.
+    Node,
+}
+
+/// The depth to which a call was understood.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CallLevel {
+    /// A decoded request.
+    Request,
+    /// A turn of a conversation in TLS or in a protocol without a decoder.
+    Turn,
+    /// A turn of a stream that a decoder recognized, and then could not follow.
+    Undecoded,
+    /// An attempt to connect or to log in that did not succeed. A successful attempt is no call: its time counts for the first request.
+    Connection,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CallOutcome {
+    Succeeded,
+    /// A turn got a response, whose meaning is unknown.
+    Answered,
+    /// The callee works, and declined the request: HTTP 4xx, a conflict, a violated constraint.
+    Refused,
+    /// HTTP 5xx, a shutdown, a closed port, or a connection that the callee closed or reset without a response.
+    Failed,
+    /// The caller gave up, or the observation ended, before a response began.
+    Unanswered,
+}
+
+/// Calls of one kind that ended within a short time, with latencies that differ by less than a fifth.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredBatch", into = "StoredBatch")]
+pub struct CallBatch {
+    /// An index into [`CallLog::kinds`].
+    pub kind: u32,
+    pub count: u32,
+    /// The earliest start.
+    pub started_us: u64,
+    /// A call ends at the first byte of its response.
+    pub first_end_us: u64,
+    pub last_end_us: u64,
+}
+
+/// The kind, the count, the start, and each end as the time since the value before it.
+type StoredBatch = (u32, u32, u64, u64, u64);
+
+impl CallBatch {
+    /// The latency of the first call, which stands for all.
+    pub fn latency_us(&self) -> u64 {
+        self.first_end_us - self.started_us
+    }
+}
+
+impl From<StoredBatch> for CallBatch {
+    fn from((kind, count, started_us, latency_us, spread_us): StoredBatch) -> CallBatch {
+        let first_end_us = started_us.saturating_add(latency_us);
+        CallBatch {
+            kind,
+            count,
+            started_us,
+            first_end_us,
+            last_end_us: first_end_us.saturating_add(spread_us),
+        }
+    }
+}
+
+impl From<CallBatch> for StoredBatch {
+    fn from(batch: CallBatch) -> StoredBatch {
+        let (latency_us, spread_us) = (batch.latency_us(), batch.last_end_us - batch.first_end_us);
+        (
+            batch.kind,
+            batch.count,
+            batch.started_us,
+            latency_us,
+            spread_us,
+        )
+    }
+}
+
+impl CallOutcome {
+    /// Whether the call succeeded, as far as its protocol tells.
+    pub fn is_success(self) -> bool {
+        matches!(self, CallOutcome::Succeeded | CallOutcome::Answered)
+    }
+
+    /// Whether the callee has served the call, be it with a refusal.
+    pub fn is_served(self) -> bool {
+        self.is_success() || self == CallOutcome::Refused
+    }
+}
+
+impl CallLog {
+    /// Each batch with its kind.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&CallKind, &CallBatch)> + Clone {
+        (self.batches.iter())
+            .filter_map(|batch| Some((self.kinds.get(batch.kind as usize)?, batch)))
+    }
+
+    /// The batches of the load's calls.
+    pub fn of_load(&self) -> impl DoubleEndedIterator<Item = (&CallKind, &CallBatch)> + Clone {
+        self.iter()
+            .filter(|(kind, _)| kind.origin == CallOrigin::Load)
+    }
+}
