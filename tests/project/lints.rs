@@ -64,7 +64,7 @@ fn assert_none(offences: &[String], rule: &str) {
 }
 
 /// Every crate, with the workspace crates that it may depend on.
-const CRATES: [(&str, &[&str]); 9] = [
+const CRATES: [(&str, &[&str]); 10] = [
     ("chaos/text", &[]),
     ("node/faults", &[]),
     ("node", &["faults"]),
@@ -72,11 +72,12 @@ const CRATES: [(&str, &[&str]); 9] = [
     ("chaos", &["text", "faults", "node", "judge"]),
     ("chaos/search", &["text", "faults", "judge", "engine"]),
     ("cluster/sim", &[]),
+    ("cluster/calls", &[]),
     ("cluster/hosts", &["text", "faults", "sim"]),
     (
         "cluster",
         &[
-            "text", "faults", "node", "judge", "engine", "search", "hosts", "sim",
+            "text", "faults", "node", "judge", "engine", "search", "hosts", "sim", "calls",
         ],
     ),
 ];

@@ -1,0 +1,51 @@
+//! The events of a conversation.
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    /// From the side that opened the connection.
+    Request,
+    Response,
+}
+
+/// A step of a call. Ids ascend within a conversation, and each request gets at most one [`Event::Response`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Event {
+    /// A request, as soon as its name is known.
+    Request {
+        id: u64,
+        name: Name,
+        /// Whether the request may change the callee's data. Only a decoded request can say so.
+        is_write: bool,
+    },
+    /// The first byte of a response whose reply is not yet known.
+    ResponseBegan { id: u64 },
+    Response {
+        id: u64,
+        reply: Reply,
+        /// The status or error code, such as `503`, `40001` or `NOSCRIPT`. A success has none.
+        code: Option<String>,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Name {
+    /// A decoded request, such as `POST /orders/?`. [`crate::Names`] hides the parts that turn out to vary.
+    Request(String),
+    /// A login or a negotiation of TLS. It is no call if it succeeds.
+    Login,
+    /// A turn in TLS or in a protocol without a decoder.
+    Turn,
+    /// A turn in a stream that a decoder recognized, and then could not follow.
+    Undecoded,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reply {
+    Success,
+    /// The callee works, and declines this request.
+    Refusal,
+    /// The callee cannot serve.
+    Failure,
+    /// The meaning of the response is unknown.
+    Opaque,
+}

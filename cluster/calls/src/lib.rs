@@ -1,0 +1,12 @@
+//! Finds the calls in TCP streams, without I/O. **Internal to paxosctl: this is not an API.**
+//!
+//! A *call* is a request and its response. A [`Conversation`] reads both directions of one connection, and reports
+//! [`Event`]s. docs/design/calls.md gives the names, the outcomes and the bounds.
+
+mod conversation;
+mod event;
+mod names;
+
+pub use conversation::Conversation;
+pub use event::{Direction, Event, Name, Reply};
+pub use names::{NameId, Names};
