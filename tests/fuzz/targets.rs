@@ -1,9 +1,11 @@
 //! Fuzz targets for the parsers of untrusted input. Nothing may panic, and whatever parses must survive a round trip.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::path::Path;
 use std::sync::Arc;
 
+use paxosctl_calls::{Conversation, Direction, Event, Name, Names};
 use paxosctl_engine::plan::{self, emit};
 use paxosctl_node::ids::ServerId;
 use paxosctl_node::net_faults::{LinkRules, MessageKind, NodeLinks, Side};
@@ -127,4 +129,30 @@ pub fn links(bytes: &[u8]) {
         links.handshake(Side::Send, peer);
     }
     links.last_counts();
+}
+
+/// Fuzzes the decoders of calls. Each piece of the conversation follows a byte with its length, whose high bit marks a response.
+pub fn calls(mut bytes: &[u8]) {
+    let (mut conversation, mut events) = (Conversation::new(), Vec::new());
+    while let Some(&header) = bytes.split_off_first() {
+        let direction = [Direction::Request, Direction::Response][usize::from(header >> 7)];
+        let (piece, rest) = bytes.split_at(bytes.len().min(usize::from(header & 0x7f)));
+        conversation.push(direction, piece, &mut events);
+        bytes = rest;
+    }
+    let mut names = Names::default();
+    let mut waiting = BTreeSet::new();
+    for event in events {
+        match event {
+            Event::Request { id, name, .. } => {
+                assert!(waiting.insert(id));
+                if let Name::Request(template) = name {
+                    let name = names.intern(&template);
+                    assert!(!names.text(name).contains(char::is_control));
+                }
+            }
+            Event::ResponseBegan { id } => assert!(waiting.contains(&id)),
+            Event::Response { id, .. } => assert!(waiting.remove(&id)),
+        }
+    }
 }

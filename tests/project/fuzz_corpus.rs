@@ -96,6 +96,11 @@ fn link_tables() {
     fuzz("links", &[], 1000, targets::links);
 }
 
+#[apply(fast!)]
+fn calls() {
+    fuzz("calls", &[], 300, targets::calls);
+}
+
 /// Regenerates the corpus of a target if `REWRITE` is set.
 fn regenerate_corpus(name: &str, make: fn() -> Vec<(String, Vec<u8>)>) {
     if std::env::var_os("REWRITE").is_none() {

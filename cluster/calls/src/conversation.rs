@@ -1,14 +1,34 @@
-//! One connection's calls.
+//! One connection's calls: detects the protocol, runs its decoder, and falls to turns.
 
 use crate::event::{Direction, Event, Name, Reply};
+use crate::ledger::{Handover, Ledger};
+use crate::{http, mysql, postgres, redis};
 
 /// Reads the two byte streams of a connection, each in order and without duplicates.
 #[derive(Debug, Default)]
 pub struct Conversation {
-    next_id: u64,
-    waiting: Option<u64>,
-    has_given_up: bool,
+    level: Level,
+    ledger: Ledger,
 }
+
+#[derive(Debug, Default)]
+enum Level {
+    #[default]
+    Silent,
+    /// The first bytes, which do not yet tell the protocol.
+    Detecting(Direction, Vec<u8>),
+    Http(http::Decoder),
+    Postgres(Box<postgres::Decoder>),
+    Redis(Box<redis::Decoder>),
+    MySql(Box<mysql::Decoder>),
+    /// The first turn of TLS, which is a login.
+    TlsHello,
+    /// Each run of bytes from the caller is a request with this name, and the callee's next byte is its response.
+    Turns(Name),
+}
+
+/// The bytes that suffice to detect any protocol.
+const MAX_OPENING_BYTES: usize = 32;
 
 impl Conversation {
     pub fn new() -> Conversation {
@@ -20,36 +40,111 @@ impl Conversation {
         if bytes.is_empty() {
             return;
         }
-        match (direction, self.waiting) {
-            (Direction::Request, None) => {
-                let id = self.next_id;
-                self.next_id += 1;
-                self.waiting = Some(id);
-                let name = if self.has_given_up {
-                    Name::Undecoded
-                } else {
-                    Name::Turn
-                };
-                events.push(Event::Request {
-                    id,
-                    name,
-                    is_write: false,
-                });
-            }
-            (Direction::Response, Some(id)) => {
-                self.waiting = None;
-                events.push(Event::Response {
-                    id,
-                    reply: Reply::Opaque,
-                    code: None,
-                });
-            }
-            _ => {}
-        }
+        std::mem::swap(events, &mut self.ledger.events);
+        self.read(direction, bytes);
+        self.ledger.announce();
+        std::mem::swap(events, &mut self.ledger.events);
     }
 
     /// Falls to turns, because bytes of a stream were missed.
     pub fn give_up(&mut self) {
-        self.has_given_up = true;
+        let name = match &self.level {
+            Level::Turns(name) => name.clone(),
+            Level::Silent | Level::Detecting(..) | Level::TlsHello => Name::Turn,
+            _ => Name::Undecoded,
+        };
+        self.level = Level::Turns(name);
     }
+
+    fn read(&mut self, direction: Direction, bytes: &[u8]) {
+        let ledger = &mut self.ledger;
+        let result = match &mut self.level {
+            Level::Silent => return self.open(direction, Vec::new(), bytes),
+            Level::Detecting(first, opening) => {
+                let (first, opening) = (*first, std::mem::take(opening));
+                if first == direction {
+                    return self.open(direction, opening, bytes);
+                }
+                self.level = Level::Turns(Name::Turn);
+                self.read(first, &opening);
+                return self.read(direction, bytes);
+            }
+            Level::Http(decoder) => decoder.push(direction, bytes, ledger),
+            Level::Postgres(decoder) => decoder.push(direction, bytes, ledger),
+            Level::Redis(decoder) => decoder.push(direction, bytes, ledger),
+            Level::MySql(decoder) => decoder.push(direction, bytes, ledger),
+            Level::TlsHello if direction == Direction::Response && ledger.is_waiting() => {
+                ledger.respond(Reply::Success, None);
+                Err(Handover::Upgrade)
+            }
+            Level::TlsHello => return take_turn(direction, &Name::Login, ledger),
+            Level::Turns(name) => return take_turn(direction, name, ledger),
+        };
+        if let Err(handover) = result {
+            self.level = match handover {
+                Handover::Tls => Level::TlsHello,
+                Handover::Upgrade => Level::Turns(Name::Turn),
+                Handover::Undecodable => Level::Turns(Name::Undecoded),
+            };
+            // The bytes that ended the decoding belong to the first turn.
+            self.read(direction, bytes);
+        }
+    }
+
+    /// Detects the protocol by `opening` and the `bytes` that follow it.
+    fn open(&mut self, direction: Direction, mut opening: Vec<u8>, bytes: &[u8]) {
+        let (head, rest) = bytes.split_at(bytes.len().min(MAX_OPENING_BYTES - opening.len()));
+        opening.extend_from_slice(head);
+        let Some(level) = detect(direction, &opening) else {
+            self.level = Level::Detecting(direction, opening);
+            return;
+        };
+        self.level = level;
+        self.read(direction, &opening);
+        if !rest.is_empty() {
+            self.read(direction, rest);
+        }
+    }
+}
+
+fn take_turn(direction: Direction, name: &Name, ledger: &mut Ledger) {
+    match direction {
+        Direction::Request if ledger.is_waiting() => {}
+        Direction::Request => ledger.request(name.clone(), false),
+        // Several calls wait only after a decoder has given up.
+        Direction::Response => {
+            while ledger.is_waiting() {
+                ledger.respond(Reply::Opaque, None);
+            }
+        }
+    }
+}
+
+/// Whether a connection's first bytes open a protocol; `None` if they are too few to tell. No two protocols accept the same bytes.
+type Detector = (fn(&[u8]) -> Option<bool>, fn() -> Level);
+
+fn detect(direction: Direction, opening: &[u8]) -> Option<Level> {
+    let detectors: &[Detector] = match direction {
+        Direction::Request => &[
+            (http::opens, || Level::Http(Default::default())),
+            (postgres::opens, || Level::Postgres(Default::default())),
+            (redis::opens, || Level::Redis(Default::default())),
+            (opens_tls, || Level::TlsHello),
+        ],
+        Direction::Response => &[(mysql::opens, || Level::MySql(Default::default()))],
+    };
+    let mut is_decided = true;
+    for (opens, level) in detectors {
+        match opens(opening) {
+            Some(true) => return Some(level()),
+            Some(false) => {}
+            None => is_decided = opening.len() == MAX_OPENING_BYTES,
+        }
+    }
+    is_decided.then_some(Level::Turns(Name::Turn))
+}
+
+/// A handshake record of version 3.x (RFC 8446, section 5.1).
+fn opens_tls(opening: &[u8]) -> Option<bool> {
+    Some(*opening.first()? == 0x16 && *opening.get(1)? == 3)
 }

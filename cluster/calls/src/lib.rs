@@ -5,7 +5,17 @@
 
 mod conversation;
 mod event;
+pub mod http;
+mod ledger;
+mod mysql;
+pub mod mysql_packet;
 mod names;
+mod postgres;
+mod reader;
+mod redis;
+pub mod resp;
+mod sql;
+mod template;
 
 pub use conversation::Conversation;
 pub use event::{Direction, Event, Name, Reply};

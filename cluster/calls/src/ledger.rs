@@ -1,0 +1,85 @@
+//! The calls of a connection that wait for their responses. Every decoded protocol responds in the order of its requests.
+
+use crate::event::{Event, Name, Reply};
+
+/// The most requests that may wait on one connection.
+const MAX_WAITING: usize = 100_000;
+
+/// The reason why a decoder hands its connection to the level of turns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Handover {
+    /// A TLS handshake follows.
+    Tls,
+    /// The two sides agreed on a protocol without a decoder.
+    Upgrade,
+    /// The stream does not follow the protocol, or exceeds a bound.
+    Undecodable,
+}
+
+/// Appends to a decoder's queue of expected responses, within the bound.
+pub(crate) fn enqueue<T>(
+    queue: &mut std::collections::VecDeque<T>,
+    item: T,
+) -> Result<(), Handover> {
+    if queue.len() >= MAX_WAITING {
+        return Err(Handover::Undecodable);
+    }
+    queue.push_back(item);
+    Ok(())
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+enum Progress {
+    #[default]
+    Silent,
+    Began,
+    Announced,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Ledger {
+    /// The ids from `oldest` up to `next` wait.
+    oldest: u64,
+    next: u64,
+    /// The state of the response to `oldest`.
+    progress: Progress,
+    /// The caller's events, lent for the time of a push.
+    pub events: Vec<Event>,
+}
+
+impl Ledger {
+    pub fn is_waiting(&self) -> bool {
+        self.oldest < self.next
+    }
+
+    pub fn request(&mut self, name: Name, is_write: bool) {
+        let id = self.next;
+        self.next += 1;
+        self.events.push(Event::Request { id, name, is_write });
+    }
+
+    /// Notes that the response to the oldest waiting call has begun.
+    pub fn begin(&mut self) {
+        if self.is_waiting() && self.progress == Progress::Silent {
+            self.progress = Progress::Began;
+        }
+    }
+
+    /// Ends the oldest waiting call, if there is any.
+    pub fn respond(&mut self, reply: Reply, code: Option<String>) {
+        if self.is_waiting() {
+            let id = self.oldest;
+            self.oldest += 1;
+            self.progress = Progress::Silent;
+            self.events.push(Event::Response { id, reply, code });
+        }
+    }
+
+    /// Reports a response that began during this push and did not end.
+    pub fn announce(&mut self) {
+        if self.progress == Progress::Began {
+            self.progress = Progress::Announced;
+            self.events.push(Event::ResponseBegan { id: self.oldest });
+        }
+    }
+}
