@@ -303,8 +303,26 @@ impl Run<'_> {
         self.final_polls(limit)?;
         self.retry_services(limit)?;
         self.run_check_commands()?;
+        self.watch_workers()?;
         self.watch_exits(limit)?;
         self.test_growth()
+    }
+
+    /// Gives the restarted servers whose readiness nothing confirms the time to fail in their start.
+    fn watch_workers(&mut self) -> Result<(), RunAbort> {
+        /// Longer than the usual connect timeouts of 5 s and 10 s. The default `settle` would add a minute to each run.
+        const MAX_WORKER_WATCH: Duration = Duration::from_secs(15);
+        let Some(uptime) =
+            (self.backend.clients()).and_then(|clients| clients.unconfirmed_uptime())
+        else {
+            return Ok(());
+        };
+        let watch = self.plan.settle.min(MAX_WORKER_WATCH);
+        let end = self.backend.now() + watch.saturating_sub(uptime);
+        while self.tracker.level().is_some() && self.backend.now() < end {
+            self.wait(end.min(self.backend.now() + TICK))?;
+        }
+        Ok(())
     }
 
     /// Waits until the servers that exited by design stay up. A system that is not ready violates `settled` already.

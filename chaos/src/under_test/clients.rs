@@ -66,4 +66,9 @@ pub trait ClientBackend {
 
     /// Whether the run must go on to see a server stay up after its exits by design. The system had until `deadline` to settle.
     fn watches_exits(&self, settle: Duration, deadline: Duration) -> bool;
+
+    /// The shortest uptime of the running servers that have counted as ready after a restart only because they kept running.
+    fn unconfirmed_uptime(&self) -> Option<Duration> {
+        None
+    }
 }

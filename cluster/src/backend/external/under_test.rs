@@ -306,6 +306,12 @@ impl ClientBackend for ExternalBackend {
             .allowed_exits()
             .is_watching(settle, deadline, &self.nodes, &self.journal)
     }
+
+    fn unconfirmed_uptime(&self) -> Option<Duration> {
+        let workers = (self.nodes.all()).filter(|node| node.is_assumed_ready && node.is_up(None));
+        let started_at = workers.map(|node| node.started_at).max()?;
+        Some(crate::clock::monotonic().saturating_sub(started_at))
+    }
 }
 
 impl ProbeBackend for ExternalBackend {
