@@ -1,6 +1,6 @@
 //! A server's grace period and restart policy hold for the whole run.
 
-use paxosctl_engine::crash_report::ExitStatus;
+use paxosctl_engine::crash_report::{Crash, ExitStatus, PanicKind, last_traceback};
 use serde_json::Value as Json;
 
 use crate::harness::{Need, require};
@@ -130,44 +130,104 @@ fn a_restart_policy_does_not_pass_what_may_be_an_uncaught_exception() {
 }
 
 #[apply(fast!)]
-fn a_python_program_that_logs_its_exception_and_exits_has_not_crashed() {
+fn the_except_clauses_of_a_script_decide_whether_its_exit_is_a_crash() {
     require(&[Need::Program("python3")]);
-    for (handler, is_crash) in [
-        ("logging.exception('lost %s', 'it'); sys.exit(1)", false),
+    let (abort, unclear) = (Some(Crash::Abort), Some(Crash::Unclear));
+    let (refused, cancelled) = ("OSError(111, 'refused')", "asyncio.CancelledError()");
+    let (print, log) = ("traceback.print_exc()", "logging.exception('lost')");
+    for (raised, clauses, wrapper, expected) in [
+        (refused, format!("except: {print}; exit(1)"), "", None),
         (
-            "logging.error('lost it', exc_info=True); sys.exit(1)",
-            false,
+            refused,
+            format!(
+                "except (\n  KeyError,\n  OSError,\n) as e:\n  {log}  # no raise\n  raise SystemExit(1)"
+            ),
+            "",
+            None,
         ),
-        ("logging.exception(sys.exception()); sys.exit(1)", false),
         (
-            "logging.error('job 7 stopped'); raise; logging.exception(f'job {7} failed')",
-            true,
+            refused,
+            format!("except Exception: {log}; raise"),
+            "",
+            abort,
         ),
         (
-            "logging.error('failed or stopped'); raise; logging.exception('failed')",
-            true,
+            refused,
+            format!("except OSError: raise\nexcept: {log}; exit(1)"),
+            "",
+            abort,
         ),
-        ("traceback.print_exc(); sys.exit(2)", false),
-        ("logging.exception('lost it'); raise", true),
-        ("logging.exception('lost it'); {}['key']", true),
-        ("logging.error('lost it'); raise", true),
-        ("logging.exception('lost it'); os.abort()", true),
+        (refused, format!("except: {log}; {{}}['key']"), "", abort),
+        (refused, format!("except: {log}; os.abort()"), "", abort),
+        (refused, "except KeyError: exit('no key')".into(), "", abort),
+        (
+            refused,
+            format!("except ConnectionError: {print}; exit(1)"),
+            "",
+            unclear,
+        ),
+        (
+            refused,
+            format!("except ConnectionError: {print}; exit(2)"),
+            "",
+            None,
+        ),
+        (
+            refused,
+            "except KeyboardInterrupt: pass".into(),
+            "|| exit 2",
+            abort,
+        ),
+        (
+            cancelled,
+            format!("except Exception: {log}; exit(1)"),
+            "",
+            unclear,
+        ),
     ] {
         let workdir = Workdir::new();
-        let script = format!(
-            "import logging, os, sys, traceback\ntry:\n    raise OSError('lost it')\nexcept OSError:\n    {handler}\n"
-        );
-        let mut python = workdir.clean_command("python3");
-        let output = python.arg(workdir.write_file("w.py", &script)).output();
-        let output = output.expect("python3 starts");
-        let status = output
-            .status
-            .code()
-            .map_or(ExitStatus::Signal(6), ExitStatus::Code);
+        let imports = if raised == cancelled { "asyncio" } else { "os" };
+        let script =
+            format!("import {imports}, logging, traceback\ntry:\n  raise {raised}\n{clauses}\n");
+        workdir.write_file("w.py", &script);
+        let mut shell = workdir.clean_command("sh");
+        let output = shell
+            .args(["-c", &format!("python3 w.py {wrapper}")])
+            .output();
+        let output = output.expect("sh starts");
+        let status = (output.status.code()).map_or(ExitStatus::Signal(6), ExitStatus::Code);
         let printed = String::from_utf8_lossy(&output.stderr);
         let lines = Vec::from_iter(printed.lines().map(str::to_owned));
-        let crash = status.crash_given_script(&lines, |file| std::fs::read_to_string(file).ok());
-        assert_eq!(crash.is_some(), is_crash, "{handler}: {printed}");
+        let Some(PanicKind::TopLevel(frame)) = last_traceback(&lines) else {
+            panic!("{script}: {printed}");
+        };
+        let crash = status.crash_given(&lines, frame.handling(&script));
+        assert_eq!(crash, expected, "{script}: {printed}");
+    }
+}
+
+#[apply(costly!)]
+fn a_restarted_worker_without_a_probe_is_watched_beyond_the_traffic() {
+    require(&[Need::Hosts, Need::Program("busybox")]);
+    for (ending, violated) in [("exit 1", &["nodes-alive"][..]), ("true", &[])] {
+        let workdir = Workdir::new();
+        let plan = format!(
+            "version: 1
+system:
+  version: 1
+  name: jobs
+  roles:
+    queue: {{count: 1, start: busybox httpd -f -p 7000}}
+    worker: {{count: 1, start: 'sh -c \"test -e lock && sleep 10 && {ending}; touch lock; exec sleep 999\"'}}
+  load: 'true'
+  checks: 'true'
+traffic: [{{at: 0s, for: 2s, load: {{clients: 1, rate: 5/s}}}}]
+faults: [{{at: 1s, kill: worker}}]
+"
+        );
+        workdir.write_file("plan.yaml", &plan);
+        let result = workdir.simulate("plan.yaml --seed 1").json();
+        assert_eq!(violations(&result), violated, "{result}");
     }
 }
 

@@ -84,7 +84,7 @@ pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
     let mut restarted = base.circumstances.allowed_exits.iter();
     if let Some(exit) = restarted.find(|exit| exit.is_unclear) {
         let evidence = format!(
-            "{} failed soon after a Python traceback, and its policy restarted it; if it handled that exception, quote its last message in `may_exit`",
+            "{} failed soon after a Python traceback, and its policy restarted it; if it handled that exception, exit with a code other than 1, or name the exception in `may_exit`",
             sanitize(&exit.node)
         );
         findings.undecided(ReasonCode::UnclearExit, evidence);

@@ -1,8 +1,7 @@
 //! Decides from a process's exit status and its last output whether it has crashed.
 
 use super::line::{FAULT_NAMES, reports_fault};
-use super::python_panics::guarding_script;
-use super::{ExitStatus, go, jvm, node, other_runtimes, python, rust};
+use super::{ExitStatus, Handling, go, jvm, node, other_runtimes, python, rust};
 
 /// An exit that no program intends as an orderly one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -11,7 +10,7 @@ pub enum Crash {
     Fault,
     /// It aborted or panicked, or did not catch an exception.
     Abort,
-    /// It printed a Python traceback, and then more. A top-level handler and an `atexit` hook look alike.
+    /// It printed a Python traceback, whose exception it may have handled.
     Unclear,
 }
 
@@ -63,23 +62,23 @@ impl ExitStatus {
             .or_else(|| shows_panic(self, output, MAX_LAST_LINES).then_some(Crash::Unclear))
     }
 
-    /// Like [`ExitStatus::crash`], unless the exit code or the script's text shows that a Python program has handled its exception.
-    pub fn crash_given_script(
-        &self,
-        output: &[String],
-        read_script: impl Fn(&str) -> Option<String>,
-    ) -> Option<Crash> {
-        let crash = self.crash(output)?;
-        let has_own_code =
-            matches!(self, ExitStatus::Code(code) if !python::UNCAUGHT_CODES.contains(code));
-        let script = guarding_script(output, read_script);
-        if !has_own_code && !script.is_some_and(|script| python::is_logged(output, &script)) {
-            return Some(crash);
-        }
+    /// Like [`ExitStatus::crash`], given the handling of the exception in the last Python traceback.
+    pub fn crash_given(&self, output: &[String], handling: Handling) -> Option<Crash> {
+        let crash = self.crash(output);
+        let has_uncaught_code = python::UNCAUGHT_CODES.map(ExitStatus::Code).contains(self);
         let others = output
             .iter()
             .filter(|line| !python::ends_with_heading(line));
-        self.crash(&Vec::from_iter(others.cloned()))
+        let other_crash = self.crash(&Vec::from_iter(others.cloned()));
+        let has_code = matches!(self, ExitStatus::Code(_));
+        match handling {
+            // A wrapper may replace the interpreter's code, and print more.
+            Handling::Uncaught if has_code && !self.is_success() => crash.or(Some(Crash::Unclear)),
+            Handling::MaybeLogged if has_uncaught_code => other_crash.or(Some(Crash::Unclear)),
+            Handling::Caught => other_crash,
+            _ if has_code && !has_uncaught_code => other_crash,
+            _ => crash,
+        }
     }
 
     /// Whether a process that was asked to stop has crashed, given its output since then. It has not if it died of the request.

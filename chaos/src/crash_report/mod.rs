@@ -8,6 +8,7 @@
 //! | `crash` | Was an exit a crash? |
 //! | `panics` | Which panics and uncaught exceptions does a log report? |
 //! | `python_panics` | Did a Python program catch the exception of a traceback? |
+//! | `python_script` | Did a script catch it at its top level? |
 //! | `tail` | Which lines of a dead process's log does the history keep? |
 //! | `excerpt` | Which of those lines does a violation quote? |
 //! | `name` | Which words of that excerpt identify the crash across runs? |
@@ -27,6 +28,7 @@ mod other_runtimes;
 mod panics;
 mod python;
 mod python_panics;
+mod python_script;
 mod redis;
 mod rust;
 mod tail;
@@ -39,5 +41,6 @@ pub use line::{is_indented, is_trace_heading, starts_stack_trace};
 pub use name::constant_words;
 pub(crate) use name::{cause, fatal_message, panic_cause};
 pub use panics::{PanicKind, describe_panic, find_panics, raised_error};
-pub use python_panics::{Frame, indent_uncaught_message};
+pub use python_panics::{indent_last_message, last_traceback};
+pub use python_script::Handling;
 pub use tail::{is_in_long_report, tail};

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use memchr::{memmem, memrchr};
 
-use super::python_panics::{self, Chain, Frame};
+use super::python_panics::{self, Chain};
+use super::python_script::Frame;
 use super::{go, jvm, node, other_runtimes, python, rust};
 
 /// The lines that are searched for the start of a report of Node.js.

@@ -11,8 +11,6 @@ const GROUP_HEADING: &str = "  + Exception Group Traceback (";
 
 /// The exit codes after an uncaught exception: 120 if the interpreter also fails to flush its output.
 pub(super) const UNCAUGHT_CODES: [i32; 2] = [1, 120];
-/// A shorter text could occur in any line of a log.
-const MIN_LOGGED_TEXT: usize = 5;
 
 pub(super) const CRASH_MARKERS: &[&str] = &[HEADING, IN_MODULE, IN_MAIN_MODULE];
 
@@ -98,60 +96,6 @@ impl Traceback {
         shown.extend(frame.map(|line| (*line).to_owned()));
         shown
     }
-}
-
-/// Whether this script has logged the last traceback: the line above it is the message of one of the script's calls that log an
-/// exception. The report of an exception that is raised again follows the logged one instead.
-pub(super) fn is_logged(output: &[String], script: &str) -> bool {
-    let lines = Vec::from_iter(output.iter().map(String::as_str));
-    let Some(last) = Traceback::last(&lines) else {
-        return false;
-    };
-    let causes = std::iter::successors(last.cause(&lines), |effect| effect.cause(&lines));
-    let mut above = lines[..causes.last().unwrap_or(last).heading].iter().rev();
-    let message = above.next().unwrap_or(&"").trim_end();
-    let error = lines[last.exception].split_once(": ").map(|(_, text)| text);
-    let is_of_call = |arguments: &str| match constant_parts(arguments) {
-        Some(parts) => matches_parts(message, &parts),
-        None => error.is_some_and(|error| message.ends_with(error)),
-    };
-    !above.next().is_some_and(|line| is_indented(line))
-        && script.lines().filter_map(logging_arguments).any(is_of_call)
-}
-
-/// The arguments of the call, if this line of a script logs an exception.
-fn logging_arguments(line: &str) -> Option<&str> {
-    let call = line.split_once(".exception(");
-    let call = call.or_else(|| line.split_once("exc_info=")?.0.split_once('('));
-    call.map(|(_, arguments)| arguments)
-}
-
-/// The texts around the placeholders of a call's message. `None` if the message has too little constant text, as in `exception(e)`.
-fn constant_parts(arguments: &str) -> Option<Vec<&str>> {
-    let literal = arguments
-        .trim_start_matches('f')
-        .strip_prefix(['"', '\''])?;
-    let (template, rest) = literal.split_once(['"', '\''])?;
-    let mut pieces = template.split(['%', '{']);
-    let mut parts = Vec::from_iter(pieces.next());
-    for piece in pieces {
-        let end = piece
-            .split_once('}')
-            .or_else(|| piece.split_once(char::is_alphabetic));
-        parts.push(end.map_or("", |(_, text)| text));
-    }
-    parts.extend(rest.trim_start().starts_with('+').then_some(""));
-    (parts.concat().len() >= MIN_LOGGED_TEXT).then_some(parts)
-}
-
-/// Whether a line has these texts in their order, and ends with the last.
-fn matches_parts(line: &str, parts: &[&str]) -> bool {
-    parts.split_last().is_some_and(|(last, earlier)| {
-        let rest = earlier
-            .iter()
-            .try_fold(line, |rest, part| Some(rest.split_once(part)?.1));
-        rest.is_some_and(|rest| rest.ends_with(last))
-    })
 }
 
 /// A line without the box that Python draws around the tracebacks of an exception group; `None` for the top or bottom of the box.

@@ -8,6 +8,7 @@ use super::panics::PanicKind;
 use super::python::{
     IN_MAIN_MODULE, IN_MODULE, ends_with_heading, is_frame, is_interruption, unboxed,
 };
+use super::python_script::Frame;
 
 /// The first lines of reports that count even without a traceback, or inside a structured log.
 pub(super) const PANIC_MARKERS: &[&str] = &[
@@ -141,6 +142,7 @@ impl Chain {
                     .rsplit([' ', ','])
                     .find_map(|word| word.parse().ok())?,
                 source: self.catching_source.clone(),
+                exception: self.exception.clone(),
             })
         } else {
             return None;
@@ -178,70 +180,22 @@ fn asyncio_message(earlier: impl Iterator<Item = (usize, String)>) -> Option<(us
     None
 }
 
-/// A statement at the top level of a script.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Frame {
-    pub file: String,
-    line: usize,
-    source: String,
-}
-
-impl Frame {
-    /// Whether an interpreter with these arguments, given without their directories, runs the script.
-    pub fn is_run_by(&self, arguments: &[String]) -> bool {
-        let name = self.file.rsplit('/').next().unwrap_or_default();
-        let name = if name == "<string>" { "-c" } else { name };
-        arguments.iter().any(|argument| argument == name)
-    }
-
-    /// Whether the script's text proves that nothing catches the statement's exceptions. A `with` that encloses the statement
-    /// would precede it, an `except` would follow it, and both would be indented less.
-    pub fn is_unguarded(&self, script: &str) -> bool {
-        let lines = Vec::from_iter(script.lines());
-        let Some((before, [statement, after @ ..])) =
-            lines.split_at_checked(self.line.wrapping_sub(1))
-        else {
-            return false;
-        };
-        let indentation = |line: &str| line.len() - line.trim_start().len();
-        let has_outer = |lines: &[&str], keyword: &str| {
-            let outer = lines
-                .iter()
-                .filter(|line| indentation(line) < indentation(statement));
-            (outer.map(|line| line.trim_start())).any(|line| {
-                line.starts_with(keyword) && !line.starts_with("except KeyboardInterrupt")
-            })
-        };
-        statement.trim() == self.source
-            && !["try:", "with "]
-                .iter()
-                .any(|keyword| self.source.starts_with(keyword))
-            && !has_outer(before, "with ")
-            && !has_outer(after, "except")
-    }
-}
-
-/// The text of the script at whose top level the last traceback begins, if that script may have caught the exception.
-pub(super) fn guarding_script(
-    output: &[String],
-    read_script: impl Fn(&str) -> Option<String>,
-) -> Option<String> {
+/// The chain that the last heading of an output begins, with the index of that heading.
+fn last_chain(output: &[String]) -> Option<(usize, Chain)> {
     let heading = output.iter().rposition(|line| ends_with_heading(line))?;
-    let chain = Chain::read(output[heading..].iter().cloned())?;
-    let (_, PanicKind::TopLevel(frame)) = chain.panic(heading, std::iter::empty())? else {
-        return None;
-    };
-    read_script(&frame.file).filter(|script| !frame.is_unguarded(script))
+    Some((heading, Chain::read(output[heading..].iter().cloned())?))
 }
 
-/// Indents the lines after the last exception in a process's output, if it is known to be uncaught. They are the rest of its
-/// message, and at the margin they would look as if the process had gone on.
-pub fn indent_uncaught_message(output: &mut [String], is_uncaught: impl Fn(&PanicKind) -> bool) {
-    if let Some(heading) = output.iter().rposition(|line| ends_with_heading(line))
-        && let Some(chain) = Chain::read(output[heading..].iter().cloned())
-        && let Some((_, kind)) = chain.panic(heading, std::iter::empty())
-        && is_uncaught(&kind)
-    {
+/// The kind of the last traceback in a process's output, unless a function of the program has caught its exception.
+pub fn last_traceback(output: &[String]) -> Option<PanicKind> {
+    let (heading, chain) = last_chain(output)?;
+    Some(chain.panic(heading, std::iter::empty())?.1)
+}
+
+/// Indents the lines after the last exception of an output, as the rest of its message. A history stores only the lines of an exit,
+/// and at the margin they would look as if the process had gone on.
+pub fn indent_last_message(output: &mut [String]) {
+    if let Some((heading, chain)) = last_chain(output) {
         let report = output[heading..].iter_mut();
         let later = report.skip_while(|line| **line != chain.exception).skip(1);
         later.for_each(|line| line.insert_str(0, "    "));

@@ -70,13 +70,10 @@ impl AllowedExits {
         let is_absent = nodes.is_absent(&nodes.server(index).name);
         let attempts = self.attempts.get(&exit.node).copied().unwrap_or(0);
         let policy = nodes.server(index).spec.options.restart_policy;
-        let crash = exit.status.crash_given_script(&exit.last_lines, |file| {
-            nodes.server(index).read_script(file)
-        });
         let is_by_policy = !exit.is_announced
             && nodes.map().has_had_fault
             && policy.is_some_and(|policy| policy.allows(!exit.status.is_success(), attempts))
-            && matches!(crash, None | Some(Crash::Unclear));
+            && matches!(exit.crash, None | Some(Crash::Unclear));
         let server = nodes.server_mut(index);
         if !(exit.is_announced || is_by_policy)
             || journal.began_at().is_none()
@@ -102,7 +99,7 @@ impl AllowedExits {
             node: node.clone(),
             status: status.clone(),
             is_by_policy,
-            is_unclear: is_by_policy && crash.is_some(),
+            is_unclear: is_by_policy && exit.crash.is_some(),
         });
         self.cancel(&node);
         self.attempts.insert(node.clone(), attempts + 1);
@@ -125,7 +122,8 @@ impl AllowedExits {
     ) {
         for (node, mut restart) in std::mem::take(&mut self.pending) {
             let server = nodes.node_mut(server_of(&node));
-            let is_paused = restart.is_held || server.is_some_and(|it| it.sandbox.is_paused());
+            let is_paused =
+                restart.is_held || server.is_some_and(|server| server.sandbox.is_paused());
             if !is_paused && monotonic() >= restart.due {
                 let Err(job) = restart.job.advance(&node, nodes, faults, monitors, journal) else {
                     continue;

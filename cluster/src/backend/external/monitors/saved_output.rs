@@ -65,8 +65,10 @@ impl SavedOutput {
     /// The offsets of the lines that report a panic.
     pub fn panics(&self, server: &Server, process: &str) -> Vec<usize> {
         let reports = find_panics(&self.text).into_iter();
+        let mut scripts = Default::default();
         let panics = reports.filter(|(offset, kind)| {
-            server.is_panic(process, kind, Duration::from_micros(self.time_us(*offset)))
+            let printed_at = Duration::from_micros(self.time_us(*offset));
+            server.is_panic(process, kind, printed_at, &mut scripts)
         });
         panics.map(|(offset, _)| offset).collect()
     }

@@ -1,11 +1,12 @@
 //! Collects the evidence that tells whether an exception in a server's log was caught, or has ended one of its child processes.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::ops::{Range, RangeInclusive};
 use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_engine::crash_report::{Frame, PanicKind};
+use paxosctl_engine::crash_report::{Handling, PanicKind, last_traceback};
 use paxosctl_hosts::{ChildCrash, ChildEnd};
 
 use super::{FATAL_PANIC_DELAY, Server};
@@ -13,8 +14,12 @@ use crate::clock::monotonic;
 
 /// The longest time by which the timestamp of a process's output is taken to follow its exit.
 const MAX_OUTPUT_LAG: Duration = Duration::from_secs(1);
+const MAX_SCRIPT_BYTES: u64 = 256 << 10;
 
-/// What is known about the descendants of one of a server's processes, over all its starts. Times are monotonic.
+/// The texts of the scripts that have been read, by path.
+type Scripts = BTreeMap<String, String>;
+
+/// The evidence about the descendants of one of a server's processes, over all its starts. Times are monotonic.
 #[derive(Debug, Default)]
 pub(super) struct ChildEvidence {
     /// From each request to stop until the next start.
@@ -24,7 +29,7 @@ pub(super) struct ChildEvidence {
 }
 
 impl ChildEvidence {
-    pub(super) fn note_stop(&mut self) {
+    fn note_stop(&mut self) {
         if self
             .stops
             .last()
@@ -42,8 +47,20 @@ impl ChildEvidence {
 }
 
 impl Server {
+    /// Notes that a process was asked to stop, of which its children may die.
+    pub(super) fn note_stop(&mut self, index: usize) {
+        let name = self.programs[index].name.clone();
+        self.child_evidence.entry(name).or_default().note_stop();
+    }
+
     /// Whether a report in a process's log is a panic. A child may die of its server's stop, as of a broken pipe.
-    pub fn is_panic(&self, process: &str, kind: &PanicKind, printed_at: Duration) -> bool {
+    pub fn is_panic(
+        &self,
+        process: &str,
+        kind: &PanicKind,
+        printed_at: Duration,
+        scripts: &mut Scripts,
+    ) -> bool {
         let evidence = self.child_evidence.get(process);
         let mut stops = evidence.iter().flat_map(|evidence| &evidence.stops);
         let mut failures = evidence
@@ -54,42 +71,46 @@ impl Server {
             _ if stops.any(|stop| stop.contains(&printed_at)) => false,
             PanicKind::Fatal => true,
             PanicKind::TopLevel(frame) => {
-                failures.any(|(period, arguments)| {
-                    period.contains(&printed_at) && frame.is_run_by(arguments)
-                }) || self.is_unguarded(frame)
+                let script = (scripts.entry(frame.file.clone()))
+                    .or_insert_with_key(|file| self.read_script(file));
+                frame.handling(script) == Handling::Uncaught
+                    || failures.any(|(period, arguments)| {
+                        period.contains(&printed_at) && frame.is_run_by(arguments)
+                    })
             }
         }
     }
 
-    /// Whether the last report of a process that has just exited is known to be its own uncaught exception.
-    pub(super) fn is_cause_of_exit(&self, process: &str, kind: &PanicKind) -> bool {
+    /// The handling of the last Python exception in the output of a process that has just exited.
+    pub(super) fn handling(&self, process: &str, output: &[String]) -> Handling {
         let evidence = self.child_evidence.get(process);
         let mut failures = evidence
             .iter()
             .flat_map(|evidence| &evidence.python_failures);
         let outlived = self.started_at..monotonic().saturating_sub(MAX_OUTPUT_LAG);
-        match kind {
-            PanicKind::Survivable => false,
-            _ if failures.any(|(period, _)| outlived.contains(period.end())) => false,
-            PanicKind::Fatal => true,
-            PanicKind::TopLevel(frame) => self.is_unguarded(frame),
+        let handling = match last_traceback(output) {
+            None | Some(PanicKind::Survivable) => Handling::Unknown,
+            Some(PanicKind::Fatal) => Handling::Uncaught,
+            Some(PanicKind::TopLevel(frame)) => frame.handling(&self.read_script(&frame.file)),
+        };
+        // The traceback may be that of a child which died earlier.
+        if failures.any(|(period, _)| outlived.contains(period.end())) {
+            handling.max(Handling::Unknown)
+        } else {
+            handling
         }
     }
 
-    fn is_unguarded(&self, frame: &Frame) -> bool {
-        let script = self.read_script(&frame.file);
-        script.is_some_and(|script| frame.is_unguarded(&script))
-    }
-
-    pub fn read_script(&self, file: &str) -> Option<String> {
+    /// The text of a script, which is empty if it cannot be read.
+    fn read_script(&self, file: &str) -> String {
         let path = Path::new(file);
-        match &self.rootfs {
+        let is_small = |file: fs::Metadata| file.is_file() && file.len() <= MAX_SCRIPT_BYTES;
+        let script = match &self.rootfs {
             Some(rootfs) => rootfs.read_script(path),
-            None => path
-                .is_file()
-                .then(|| fs::read_to_string(path).ok())
-                .flatten(),
-        }
+            None if path.metadata().is_ok_and(is_small) => fs::read_to_string(path).ok(),
+            None => None,
+        };
+        script.unwrap_or_default()
     }
 
     /// Notes the failures of child processes since the last call, and returns their crashes.

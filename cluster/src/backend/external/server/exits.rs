@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::crash_report::{crash_markers, indent_uncaught_message};
+use paxosctl_engine::crash_report::{Crash, Handling, crash_markers, indent_last_message};
 use paxosctl_engine::under_test::{ExitStatus, ExpectedExit};
 use paxosctl_hosts::ChildCrash;
 use paxosctl_sim::lineage::PYTHON_FAILURE_CODE;
@@ -33,6 +33,7 @@ pub struct UnexpectedExit {
     pub last_lines: Vec<String>,
     /// Whether it printed one of the server's `may_exit` messages.
     pub is_announced: bool,
+    pub crash: Option<Crash>,
 }
 
 impl Server {
@@ -91,7 +92,7 @@ impl Server {
             && let Some(index) = self
                 .programs
                 .iter()
-                .position(|it| it.ending != ExpectedExit::Unasked)
+                .position(|running| running.ending != ExpectedExit::Unasked)
         {
             self.note_shutdown(index, status);
         }
@@ -183,7 +184,7 @@ impl Server {
     fn note_shutdown(&mut self, index: usize, status: ExitStatus) {
         if status != ExitStatus::Signal(9) {
             let exit = self.exit_record(index, status);
-            if exit.status.is_shutdown_crash(&exit.last_lines) {
+            if exit.crash.is_some() && exit.status.is_shutdown_crash(&exit.last_lines) {
                 self.shutdown_crashes.push(exit);
             }
         }
@@ -203,17 +204,15 @@ impl Server {
         let running = &self.programs[index];
         running.output.drain();
         let log = running.log.clone();
-        let tail = |log: &PathBuf| {
-            let mut lines = last_lines_from(log, running.log_offset, LAST_LINES);
-            indent_uncaught_message(&mut lines, |kind| {
-                status == ExitStatus::Code(PYTHON_FAILURE_CODE)
-                    && self.is_cause_of_exit(&running.name, kind)
-            });
-            lines
-        };
+        let tail = |log: &PathBuf| last_lines_from(log, running.log_offset, LAST_LINES);
         let mut last_lines = tail(&log);
         let unmasked = self.unmasked_log(&running.name).as_ref().map(tail);
-        let printed = unmasked.unwrap_or_else(|| last_lines.clone());
+        let mut printed = unmasked.unwrap_or_else(|| last_lines.clone());
+        let handling = self.handling(&running.name, &printed);
+        if handling == Handling::Uncaught && status == ExitStatus::Code(PYTHON_FAILURE_CODE) {
+            indent_last_message(&mut printed);
+            indent_last_message(&mut last_lines);
+        }
         // The checks classify the exit by the lines in the history.
         if status.crash(&printed) != status.crash(&last_lines) {
             let masked = mask_except(&printed.join("\n"), &crash_markers());
@@ -222,6 +221,7 @@ impl Server {
         UnexpectedExit {
             node: self.node_name(&running.name),
             is_announced: status.is_announced(&printed, &self.spec.options.may_exit),
+            crash: status.crash_given(&printed, handling),
             status,
             last_lines,
             log,

@@ -98,8 +98,7 @@ impl Server {
         let name = self.programs[index].name.clone();
         if self.spec.stop.is_none() || self.programs[index].is_daemon {
             self.skip_output(Some(&name));
-            let evidence = self.child_evidence.entry(name.clone());
-            evidence.or_default().note_stop();
+            self.note_stop(index);
             // The last turn includes the processes of commands, and those that an earlier start left behind.
             self.signal_tree(index, self.next_to_stop().is_none());
             self.pause_process(Some(&name), false);

@@ -15,12 +15,14 @@ impl Server {
         if signal == Signal::SIGKILL {
             self.killed_at = Some(monotonic());
         }
-        let programs = self.programs.iter_mut();
-        for running in programs.filter(|running| running.matches(process)) {
+        for index in 0..self.programs.len() {
+            if !self.programs[index].matches(process) {
+                continue;
+            }
+            self.note_stop(index);
+            let running = &mut self.programs[index];
             // Any orderly exit is accepted: etcd dies from the signal, others exit with a code.
             running.ending = ExpectedExit::Asked;
-            let evidence = self.child_evidence.entry(running.name.clone());
-            evidence.or_default().note_stop();
             if process.is_some() && running.ended.is_none() {
                 self.sandbox.host.signal(running.pid, signal);
             }
