@@ -1,5 +1,6 @@
 //! Decides which final check runs next, and what its attempts amount to. It does no I/O.
 //!
+//! Checks are decided in their order, as in a shell, since one may need the files of an earlier one or clean up after it.
 //! A check that has failed passes only after [`CONFIRMATIONS`] successes in a row, and is violated only if it never succeeded.
 
 use std::collections::BTreeMap;
@@ -12,6 +13,8 @@ const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// The time for which a check is retried if it is expected to fail.
 const EXPECTED_FAILURE_PERIOD: Duration = Duration::from_secs(2);
+/// The most time that a check regains, beyond the time limit, of what earlier checks have used.
+const MAX_REGAINED_TIME: Duration = Duration::from_secs(2);
 
 /// The attempts after which a check is tried again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +65,8 @@ pub(super) struct Round {
 #[derive(Debug)]
 struct Progress {
     retry: Retry,
+    /// The start of its first attempt.
+    began_at: Option<Duration>,
     /// The end of its latest attempt.
     ended_at: Option<Duration>,
     /// Whether its latest attempt began after the time limit.
@@ -76,6 +81,7 @@ impl Round {
     pub fn new(checks: impl IntoIterator<Item = (usize, Retry)>) -> Round {
         let progress = |retry| Progress {
             retry,
+            began_at: None,
             ended_at: None,
             is_late: false,
             has_failed: false,
@@ -90,10 +96,9 @@ impl Round {
         }
     }
 
-    /// The next check among those that can run. Each has its first attempt before any is retried.
+    /// The first undecided check that can run.
     pub fn next(&self, can_run: impl Fn(usize) -> bool) -> Option<usize> {
-        let open = self.open.iter().filter(|(index, _)| can_run(**index));
-        Some(*open.min_by_key(|(_, progress)| progress.ended_at)?.0)
+        self.open.keys().copied().find(|&index| can_run(index))
     }
 
     /// Begins an attempt of an open check, unless it has yet to pause. The round began at `since`, and `is_late` says whether its
@@ -105,8 +110,10 @@ impl Round {
         now: Duration,
         is_late: bool,
     ) -> bool {
-        let elapsed = now - since;
         let progress = self.open.get_mut(&index).expect("the check is open");
+        let began_at = *progress.began_at.get_or_insert(now);
+        let elapsed = now - began_at;
+        let is_late = is_late && elapsed >= (began_at - since).min(MAX_REGAINED_TIME);
         let pause = match progress.streak {
             0 if is_late => Duration::ZERO,
             0 => (elapsed / 4).clamp(MIN_PAUSE, MAX_PAUSE),
@@ -215,12 +222,24 @@ mod tests {
     }
 
     #[test]
-    fn each_check_runs_before_any_is_retried() {
+    fn a_check_is_decided_before_the_next_begins() {
         let mut round = Round::new([(3, Retry::Always), (4, Retry::Always)]);
-        assert_eq!(round.next(|_| true), Some(3));
+        let limit = Duration::from_secs(10);
+        assert!(round.try_attempt(3, Duration::ZERO, Duration::ZERO, false));
         round.end_attempt(3, AttemptResult::Failure, Duration::ZERO);
-        assert_eq!(round.next(|_| true), Some(4));
-        assert_eq!(round.next(|index| index == 3), Some(3));
+        assert_eq!(round.next(|_| true), Some(3));
+        assert_eq!(round.next(|index| index == 4), Some(4));
         assert!(!round.try_attempt(3, Duration::ZERO, MIN_PAUSE / 2, false));
+
+        for (index, now, decision) in [
+            (3, limit, Decision::Failed),
+            (4, limit, Decision::Retry),
+            (4, limit + MAX_REGAINED_TIME, Decision::Failed),
+        ] {
+            assert_eq!(round.next(|_| true), Some(index));
+            assert!(round.try_attempt(index, Duration::ZERO, now, true));
+            let failure = AttemptResult::Failure;
+            assert_eq!(round.end_attempt(index, failure, now), decision);
+        }
     }
 }
