@@ -7,15 +7,15 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
 
+use super::checks::{Listing, Version, without_numbers};
 use super::workspace::StateDir;
 
-/// Bounds for directories that a load has filled: the entries that are listed, and the most recent files that are guarded.
-const MAX_ENTRIES: usize = 50_000;
+/// The number of recent files that are guarded.
 const MAX_FILES: usize = 2_000;
 /// The bytes that are compared at each end of a file's earlier contents.
 const SAMPLE_BYTES: u64 = 4 << 10;
@@ -123,16 +123,7 @@ impl Overwrites {
 
 /// A file's path without the words that vary between instances: PIDs, times and IDs.
 fn pattern_of((dir, path): &FileId) -> (usize, String) {
-    let is_variable = |word: &str| {
-        word.contains(|ch: char| ch.is_ascii_digit())
-            || word.chars().all(|ch| ch.is_ascii_hexdigit())
-    };
-    let path = path.to_string_lossy();
-    let words = path.split(|ch: char| !ch.is_alphanumeric());
-    (
-        *dir,
-        Vec::from_iter(words.map(|word| if is_variable(word) { "" } else { word })).join("/"),
-    )
+    (*dir, without_numbers(&path.to_string_lossy()))
 }
 
 fn parent_of((dir, path): &FileId) -> FileId {
@@ -147,23 +138,13 @@ fn path_of((dir, path): &FileId, dirs: &[StateDir]) -> PathBuf {
 pub(super) fn list_files(dirs: &[StateDir]) -> Vec<(FileId, u64)> {
     let mut files = Vec::new();
     for (index, dir) in dirs.iter().enumerate() {
-        let device = fs::metadata(&dir.written).map(|root| root.dev()).ok();
-        let (mut open, mut budget) = (vec![PathBuf::new()], 0..MAX_ENTRIES);
-        while let Some(parent) = open.pop() {
-            let entries = fs::read_dir(dir.written.join(&parent))
-                .into_iter()
-                .flatten();
-            for (entry, _) in entries.flatten().zip(&mut budget) {
-                let path = parent.join(entry.file_name());
-                match entry.metadata() {
-                    // A host's /tmp has mounts of the machine's files.
-                    Ok(found) if Some(found.dev()) != device => {}
-                    Ok(found) if found.is_dir() => open.push(path),
-                    Ok(found) if found.is_file() => {
-                        files.push((Reverse(found.modified().ok()), (index, path), found.len()));
-                    }
-                    _ => {}
-                }
+        for (path, version) in Listing::of([dir.written.clone()]).entries {
+            if let Version::File {
+                length, modified, ..
+            } = version
+                && let Ok(relative) = path.strip_prefix(&dir.written)
+            {
+                files.push((Reverse(modified), (index, relative.to_owned()), length));
             }
         }
     }

@@ -32,7 +32,9 @@ use control::Control;
 use files::Files;
 pub(super) use junit::Report;
 use round::{AttemptResult, Decision, Retry, Round};
+pub(super) use snapshot::{Listing, Version};
 use symptom::Symptom;
+pub(super) use symptom::without_numbers;
 
 /// A control is killed after this time, plus a multiple of the failed attempt's duration. It may wait for a file of the load.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(10);

@@ -15,7 +15,7 @@ const FILE_OVERHEAD_BYTES: u64 = 8 << 10;
 
 /// The version of a directory entry. A restored entry has its former version.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Version {
+pub enum Version {
     Directory {
         mode: u32,
     },
@@ -60,7 +60,7 @@ impl Version {
 
 /// The entries below some directories at one moment. A directory precedes its entries.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Listing {
+pub struct Listing {
     pub entries: BTreeMap<PathBuf, Version>,
     pub taken_at: Option<SystemTime>,
 }

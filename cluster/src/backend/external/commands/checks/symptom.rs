@@ -4,6 +4,8 @@ use crate::backend::common::output_capture::without_escapes;
 
 /// The last lines of output that are compared. Earlier ones may have been dropped.
 const COMPARED_LINES: usize = 100;
+/// The length of the shortest group of a UUID, which may consist of letters alone.
+const MIN_HEX_DIGITS: usize = 4;
 
 /// An exit status, an output and failed tests, without the times, addresses and counts that differ between executions.
 #[derive(Debug, PartialEq, Eq)]
@@ -45,18 +47,14 @@ impl Symptom {
     }
 }
 
-/// A word without its decimal and hexadecimal numbers, and without the punctuation that separates or pads them.
-fn without_numbers(word: &str) -> String {
-    let is_number = |part: &str| {
-        let digits = part.trim_start_matches("0x");
-        part.contains(|ch: char| ch.is_ascii_digit())
-            && digits.chars().all(|ch| ch.is_ascii_hexdigit())
+/// A text without its punctuation, and without the parts that vary between executions: numbers, times and IDs.
+pub fn without_numbers(text: &str) -> String {
+    let is_variable = |part: &str| {
+        part.contains(char::is_numeric)
+            || (part.len() >= MIN_HEX_DIGITS && part.chars().all(|ch| ch.is_ascii_hexdigit()))
     };
-    let parts = word.split(|ch: char| !ch.is_alphanumeric());
-    let parts = parts.filter(|part| !is_number(part));
-    parts
-        .map(|part| part.replace(char::is_numeric, ""))
-        .collect()
+    let parts = text.split(|ch: char| !ch.is_alphanumeric());
+    parts.filter(|part| !is_variable(part)).collect()
 }
 
 #[cfg(test)]
