@@ -19,6 +19,7 @@ redis-cli -e -h "$HOST" rpush tickets "$ticket" && echo "$ticket" >>sold
 const COMPARE: &str = r#"redis-cli -h "$HOST" lrange tickets 0 -1 >listed
 touch sold; lost=$(grep -cvxFf listed sold)"#;
 const VERDICT: &str = r#"[ "$lost" = 0 ] || { echo "$lost tickets are lost"; exit 1; }"#;
+const PROGRESS: &str = r#"echo "checking $(wc -l <sold) tickets""#;
 /// Sets `attempt` to the number of the attempt, from a file of the check's own.
 const COUNT: &str = "echo >>$0.count; attempt=$(wc -l <$0.count)";
 
@@ -127,9 +128,14 @@ fn a_check_that_fails_without_the_run_is_a_fault_of_the_test() {
         .check("random", "retry: false", "mktemp; exit 1")
         .check("leftover", "", &format!("mkdir scratch; {broken}"))
         .check("early", "during: true, violates: [1]", broken)
+        .check(
+            "count",
+            "retry: false",
+            &format!("{PROGRESS}; set -u; : $URL"),
+        )
         .run(DURABLE);
     let names = [
-        "driver", "address", "version", "random", "leftover", "early",
+        "driver", "address", "version", "random", "leftover", "early", "count",
     ];
     assert_results(
         output.expect_code(4),
@@ -179,6 +185,11 @@ fn a_check_that_depends_on_the_run_is_violated() {
             "node",
             format!("test ! -e /run/s1/appendonlydir {complain}"),
         ),
+        (
+            "count",
+            format!("{PROGRESS}; [ \"$(cat sold)\" = \"$(head -1 sold)\" -a -e sold ] {complain}"),
+        ),
+        ("marker", format!("grep -q never sold {complain}")),
         ("silent", "grep -qs never sold".to_owned()),
     ];
     let early = "test ! -s sold || { echo wrong; exit 1; }";

@@ -31,11 +31,18 @@ pub(super) struct Control {
 }
 
 impl Control {
+    /// Creates a twin of `original` with the entries of `listing`.
+    ///
     /// # Errors
     /// The host cannot be created.
-    pub fn new(original: &Server, run: &NodeMap, files: &Files) -> Result<Control, StartError> {
+    pub fn new(
+        original: &Server,
+        run: &NodeMap,
+        files: &Files,
+        listing: &Listing,
+    ) -> Result<Control, StartError> {
         let (map, dir) = run.for_control()?;
-        files.copy_initial(run.root(), map.root());
+        files.copy(listing, run.root(), map.root());
         let host = Server::with_spec(
             &original.name,
             original.spec.clone(),
@@ -67,6 +74,11 @@ impl Control {
             before,
         ));
         Ok(())
+    }
+
+    /// The symptom of the latest execution that printed something.
+    pub fn symptom(&self) -> Option<&Symptom> {
+        self.previous.as_ref()
     }
 
     /// Whether the command has failed with this symptom, once it has ended.

@@ -198,10 +198,29 @@ impl Files {
         Some(relative)
     }
 
-    /// Copies the state from before the load to the places below `twin` that correspond to those below `root`. An entry that
-    /// cannot be copied is omitted.
-    pub fn copy_initial(&self, root: &Path, twin: &Path) {
-        let entries = self.initial.iter().flat_map(|listing| &listing.entries);
+    /// The entries from before the load.
+    pub fn initial(&self) -> Listing {
+        self.initial.clone().unwrap_or_default()
+    }
+
+    /// The entries from before the load, and empty files in place of those that it has created.
+    pub fn initial_with_empty_files(&self, check: usize) -> Listing {
+        let mut listing = self.initial();
+        for path in &self.of_load {
+            let mut listings = self.baselines.get(&check).into_iter().chain([&self.latest]);
+            if let Some(version) = listings.find_map(|own| own.entries.get(path)) {
+                listing
+                    .entries
+                    .entry(path.clone())
+                    .or_insert(version.emptied());
+            }
+        }
+        listing
+    }
+
+    /// Copies the listed entries to the places below `twin` that correspond to those below `root`. An entry that cannot be
+    /// copied is omitted.
+    pub fn copy(&self, listing: &Listing, root: &Path, twin: &Path) {
         for dir in &self.dirs {
             let copy = dir
                 .stored
@@ -210,7 +229,7 @@ impl Files {
             let Some(copy) = copy.ok().filter(|copy| private_fs::make_dir(copy).is_ok()) else {
                 continue;
             };
-            for (path, version) in entries.clone() {
+            for (path, version) in &listing.entries {
                 if let Ok(relative) = path.strip_prefix(&dir.written) {
                     let _ = self.contents.write(path, version, &copy, relative);
                 }

@@ -65,6 +65,17 @@ struct Suspect {
     control: Option<Control>,
     /// The executions that the control has left.
     executions: u32,
+    /// Whether the control has empty files in place of the load's, and not none.
+    has_empty_files: bool,
+}
+
+impl Suspect {
+    /// Whether the control that has just ended may differ only because the check counts the load's files before it fails.
+    fn needs_empty_files(&self) -> bool {
+        let of_control = self.control.as_ref().and_then(Control::symptom);
+        !self.has_empty_files
+            && of_control.is_some_and(|control| self.symptom.may_only_count_files(control))
+    }
 }
 
 impl Entry {
@@ -353,6 +364,7 @@ impl Commands {
             timeout: CONTROL_TIMEOUT + (monotonic() - ended.began) * CONTROL_SLOWDOWN,
             control: None,
             executions: CONTROL_EXECUTIONS,
+            has_empty_files: false,
         });
     }
 
@@ -371,6 +383,11 @@ impl Commands {
             Some(true) => {
                 suspect.failure.kind = FailureKind::Independent;
                 self.entries[suspect.entry].record(suspect.failure, journal);
+            }
+            Some(false) if suspect.executions == 0 && suspect.needs_empty_files() => {
+                (suspect.control, suspect.has_empty_files) = (None, true);
+                suspect.executions = CONTROL_EXECUTIONS;
+                self.checks.suspect = Some(suspect);
             }
             Some(false) if suspect.executions == 0 => {
                 self.record_violation(suspect.entry, suspect.failure, journal)
@@ -397,7 +414,13 @@ impl Commands {
             absent => {
                 let host = self.hosts.iter().find(|host| host.name == place.host);
                 let host = host.expect("a check inside a node has no control");
-                absent.insert(Control::new(host, nodes.map(), &self.checks.files)?)
+                let files = &self.checks.files;
+                let listing = if suspect.has_empty_files {
+                    files.initial_with_empty_files(suspect.entry)
+                } else {
+                    files.initial()
+                };
+                absent.insert(Control::new(host, nodes.map(), files, &listing)?)
             }
         };
         let mut invocation =

@@ -49,6 +49,15 @@ impl Version {
         }
     }
 
+    /// The same entry without a file's contents.
+    pub fn emptied(&self) -> Version {
+        let mut version = self.clone();
+        if let Version::File { length, .. } = &mut version {
+            *length = 0;
+        }
+        version
+    }
+
     /// The length of a regular file.
     pub fn length(&self) -> Option<u64> {
         match self {
@@ -184,6 +193,7 @@ impl Contents {
             Version::File { modified, mode, .. } => {
                 let mut source: Box<dyn Read> = match self.get(path, version) {
                     Some(bytes) => Box::new(bytes),
+                    None if version.length() == Some(0) => Box::new(io::empty()),
                     None if Version::of(path).as_ref() == Some(version) => {
                         Box::new(File::open(path)?)
                     }

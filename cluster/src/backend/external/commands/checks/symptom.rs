@@ -8,11 +8,20 @@ const COMPARED_LINES: usize = 100;
 const MIN_HEX_DIGITS: usize = 4;
 
 /// An exit status, an output and failed tests, without the times, addresses and counts that differ between executions.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) struct Symptom {
     status: String,
     /// The words of the output and of the failed tests.
     words: Vec<String>,
+    last_line: String,
+    /// Whether an earlier line has a number.
+    has_progress_count: bool,
+}
+
+impl PartialEq for Symptom {
+    fn eq(&self, other: &Symptom) -> bool {
+        self.status == other.status && self.words == other.words
+    }
 }
 
 impl Symptom {
@@ -26,13 +35,26 @@ impl Symptom {
             .iter()
             .copied()
             .chain(failed_tests.iter().map(String::as_str));
-        (!lines.is_empty()).then(|| Symptom {
+        let (last_line, earlier) = lines.split_first()?;
+        Some(Symptom {
             status: status.to_owned(),
             words: texts
                 .flat_map(str::split_whitespace)
                 .map(without_numbers)
                 .collect(),
+            last_line: (*last_line).to_owned(),
+            has_progress_count: earlier.iter().any(|line| line.contains(char::is_numeric)),
         })
+    }
+
+    /// Whether this failure may use the load's files only to count them: it prints a number, and then ends exactly as a control
+    /// without those files does, which prints all its words and more.
+    pub fn may_only_count_files(&self, control: &Symptom) -> bool {
+        let mut of_control = control.words.iter();
+        let mut words = self.words.iter().filter(|word| !word.is_empty());
+        self.has_progress_count
+            && (&self.status, &self.last_line) == (&control.status, &control.last_line)
+            && words.all(|word| of_control.any(|other| other == word))
     }
 
     /// Whether two executions of a control have this symptom, except for the words in which they differ from each other, such as the
@@ -68,6 +90,20 @@ mod tests {
         assert!(of("tmp.pYg: missing").is_shown_by(&first, &second));
         assert!(!of("tmp.pYg: wrong").is_shown_by(&first, &second));
         assert!(!of("tmp.pYg: missing").is_shown_by(&first, &first));
+    }
+
+    #[test]
+    fn only_a_count_before_the_same_error_calls_for_empty_files() {
+        let of = |output| Symptom::new("exit 1", output, &[]).expect("an output");
+        let control = of("sold: no such file\nchecking  tickets\nline 2: URL is unset");
+        assert!(of("checking 7 tickets\nline 2: URL is unset").may_only_count_files(&control));
+        for output in [
+            "line 2: URL is unset",
+            "checking 7 tickets\nline 3: URL is unset",
+            "lost 7 tickets\nline 2: URL is unset",
+        ] {
+            assert!(!of(output).may_only_count_files(&control), "{output}");
+        }
     }
 
     #[test]
