@@ -75,8 +75,7 @@ checks:\n{}\n",
             self.checks.join("\n")
         );
         self.workdir.write_file("shop.yaml", &description);
-        // A load inside the server cannot run while that is down.
-        let plan = "version: 1\nsystem: shop.yaml\nsettle: 2s\nexpect: {traffic: {during: 0}}
+        let plan = "version: 1\nsystem: shop.yaml\nsettle: 2s
 traffic: [{at: 0s, for: 2s, load: {clients: 1, rate: 10/s}}]
 faults: [{at: 1s, kill: s1, restart_after: 200ms}]\n";
         self.workdir.write_file("test.yaml", plan);

@@ -5,8 +5,8 @@
 //! sent or pending; after it something must be acknowledged. A fault injected in the first second counts as present
 //! from the start, and needs nothing before it. Nothing is needed after a fault that is healed only at the end of the
 //! run, when traffic has stopped, or after which no quorum may ever vote. For an instantaneous fault such as a restart,
-//! and for a fault that a restart ends, later traffic is what it may have harmed, and counts as during. A trigger
-//! that fires again at the very end of the traffic is exempt.
+//! and for a fault that a restart ends or that stops the load itself, later traffic is what it may have harmed, and
+//! counts as during. A trigger that fires again at the very end of the traffic is exempt.
 //!
 //! Every load must have an acknowledgement, unless that was impossible: a stalled load tests nothing, however much the
 //! others send. Neither does a run in which nothing was read.
@@ -18,6 +18,7 @@ use super::{CheckBase, Findings, Gap, OpenRequest, outages};
 use crate::fault::FaultEffect;
 use crate::saved::history::Injection;
 use crate::saved::result::{CheckId, CheckResult, ReasonCode};
+use crate::workload::ModelExt;
 
 /// A fault injected before this time counts as present from the start.
 pub(crate) const FROM_THE_START_US: u64 = 1_000_000;
@@ -102,12 +103,24 @@ pub(crate) fn check(
 fn end_of_harm_us(base: &CheckBase, injection: &Injection) -> u64 {
     let is_momentary = injection.heal_started_us() == Some(injection.in_force_us())
         || injection.is_healed_by_others()
+        || stops_load(base, injection)
         || (base.fault_of(injection))
             .is_some_and(|fault| acts_afterwards(&fault.spec.effect()) || fault.is_stall());
     injection
         .healed_us()
         .filter(|_| !is_momentary)
         .unwrap_or(u64::MAX)
+}
+
+/// Whether all load commands run inside nodes that the injection holds down.
+fn stops_load(base: &CheckBase, injection: &Injection) -> bool {
+    let (description, held) = (base.plan.system.description(), injection.held_nodes());
+    let commands = description.into_iter().flat_map(|own| &own.commands.named);
+    let mut loads = commands.filter(|own| own.role.is_load()).peekable();
+    base.plan.workload.spec().runs_commands
+        && loads.peek().is_some()
+        && loads
+            .all(|load| (load.settings.node.as_deref()).is_some_and(|node| held.contains(&node)))
 }
 
 /// The note on the faults during which none of these `writes` was outstanding.

@@ -210,8 +210,9 @@ impl Commands {
                 && !is_built
                 && !is_program(Path::new(&file))
             {
+                let hint = workspace::shared_program_hint(program, nodes.map());
                 return Err(StartError::Description(format!(
-                    "the command {} cannot start, which is a fault of the test, not of the system: {file} is missing or not executable",
+                    "the command {} cannot start, which is a fault of the test, not of the system: {file} is missing or not executable{hint}",
                     command.name
                 )));
             }

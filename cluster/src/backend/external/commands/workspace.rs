@@ -39,6 +39,16 @@ pub(super) fn reach(host: &Server, path: impl AsRef<Path>) -> PathBuf {
     root.join(path.as_ref().strip_prefix("/").unwrap_or(path.as_ref()))
 }
 
+/// The end of the error for a program that is not beside the description, if the setup has built it in the working directory.
+pub(super) fn shared_program_hint(program: &str, map: &NodeMap) -> String {
+    let relative = program.trim_start_matches("./");
+    if Path::new(relative).is_relative() && map.shared_dir().join(relative).is_file() {
+        format!("; for the file that the setup created, write {{shared}}/{relative}")
+    } else {
+        String::new()
+    }
+}
+
 /// The layers over the scripts' directories in one host.
 fn layer_dirs(host: &Server, map: &NodeMap) -> Vec<StateDir> {
     let overlays = map.overlays(&host.name).into_iter().enumerate();
