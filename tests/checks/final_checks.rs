@@ -292,6 +292,28 @@ fn a_check_that_empties_a_file_of_its_node_cannot_pass_after_a_failure() {
     assert_results(shop.run(DURABLE).expect_code(0), &[("kept", HOLDS)]);
 }
 
+#[apply(costly!)]
+#[apply(simulated!)]
+fn a_check_is_retried_before_the_next_uses_its_files() {
+    let export = "n=$(redis-cli -h $HOST incr asked); echo $n >dump; [ $n -gt 1 ]";
+    Shop::new()
+        .check("export", "", export)
+        .check("audit", "retry: false", "[ $(cat dump) -gt 1 ]")
+        .run(DURABLE)
+        .expect_code(0);
+}
+
+#[apply(costly!)]
+#[apply(simulated!)]
+fn the_retries_of_a_check_that_empties_the_system_decide_nothing() {
+    let drain = "n=$(redis-cli -h $HOST llen tickets); redis-cli -h $HOST del tickets";
+    for verdict in ["[ $n = 0 ]", "[ $n = -1 ]"] {
+        let shop = Shop::new().check("tidy", "", &format!("{drain}; {verdict}"));
+        let expected = [("tidy", "check-not-repeatable"), ("tidy", "called `DEL")];
+        assert_results(shop.run(DURABLE).expect_code(4), &expected);
+    }
+}
+
 #[apply(simulated!)]
 fn another_check_cannot_erase_a_failure() {
     let output = Shop::new()

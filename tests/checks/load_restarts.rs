@@ -113,6 +113,17 @@ fn only_a_file_that_a_check_needs_must_survive_a_restart() {
 
 #[apply(costly!)]
 #[apply(simulated!)]
+fn a_restart_that_resets_the_system_prevents_a_pass() {
+    let load = Load {
+        at_start: "redis-cli -e -h $1 del items",
+        ..REPEATABLE
+    };
+    let output = load.run(DURABLE, "redis-cli -e -h $1 llen items", TWO_KILLS);
+    assert_inconclusive(&output, "called `DEL");
+}
+
+#[apply(costly!)]
+#[apply(simulated!)]
 fn results_that_a_restart_removed_prevent_a_pass() {
     let verify = format!("cat results/*-* >confirmed\n{STORED_ONCE}");
     let run_with = |at_start| {

@@ -81,6 +81,8 @@ reasons! {
         "Read the quoted output. Raise the check's `timeout`, or `settle` for a driver or a server that was still recovering. Tests that skip themselves may lack a variable: pass it with `env`. If faults kill drivers, check with `eventually_`.";
     CommandFlaky "command-flaky" Possible "A check command failed, and then succeeded, but never five times in a row."
         "Let the check examine all data and every replica, not a sample. Raise `settle` if the system was still catching up.";
+    CheckNotRepeatable "check-not-repeatable" Excluded "A check command failed and wrote to the system, so its retries may have seen other data."
+        "Remove the check's teardown, since every run has a new cluster, or give the check `retry: false`.";
     NoChecks "no-checks" Excluded "Load commands ran, but no check command and no assertion judged the result."
         "Add `checks` to the description.";
     NoTraffic "no-traffic" Likely "Nothing was sent, acknowledged or read, in the run or by one load."

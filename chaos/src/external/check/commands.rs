@@ -4,7 +4,7 @@ use paxosctl_text::{count, message, sanitize, time, timestamp, truncate};
 
 use super::context::Context;
 use super::error_rate::MAX_CHARS;
-use super::load_restarts;
+use super::{load_restarts, resets};
 use crate::check::{EvidenceGap, Findings, Relevance, TimedFindings, traffic};
 use crate::saved::history::{HistoryEnding, micros};
 use crate::saved::record::{CommandFailure, CommandSummary, CommandTally, Fact, FailureKind};
@@ -23,7 +23,7 @@ fn tallies<'a>(context: &'a Context) -> impl Iterator<Item = &'a CommandTally> {
     summary(context).into_iter().flat_map(|all| &all.tallies)
 }
 
-fn describe(failure: &CommandFailure) -> String {
+pub(super) fn describe(failure: &CommandFailure) -> String {
     truncate(&sanitize(&failure.summary()), MAX_CHARS)
 }
 
@@ -54,7 +54,7 @@ pub(super) fn checks(context: &Context) -> Vec<CheckResult> {
     Vec::from_iter(
         judged.map(|tally| match load_restarts::check(context, tally) {
             Some(check) => named(check, &sanitize(&tally.name)),
-            None => check(context, tally),
+            None => resets::check(context, tally).unwrap_or_else(|| check(context, tally)),
         }),
     )
 }
@@ -136,7 +136,7 @@ fn has_load_recovered(context: &Context) -> bool {
     })
 }
 
-fn named(mut check: CheckResult, name: &str) -> CheckResult {
+pub(super) fn named(mut check: CheckResult, name: &str) -> CheckResult {
     for violation in &mut check.violations {
         name.clone_into(&mut violation.property);
     }

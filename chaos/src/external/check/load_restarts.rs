@@ -6,6 +6,7 @@ use paxosctl_text::{count, sanitize};
 
 use super::commands::{last_error, summary};
 use super::context::Context;
+use super::resets;
 use crate::check::Findings;
 use crate::saved::record::{CommandTally, ControlResult, LoadRestarts};
 use crate::saved::result::{CheckId, CheckResult, ReasonCode};
@@ -25,6 +26,13 @@ pub(super) fn is_excused(context: &Context, tally: &CommandTally) -> bool {
     control(context, tally) == Some(ControlResult::Failed)
 }
 
+/// The call by which a restart may have reset the system before this check had succeeded.
+fn unseen_reset<'a>(context: &'a Context, tally: &CommandTally) -> Option<&'a str> {
+    let (log, restarts) = (context.circumstances.calls.as_deref()?, restarts(context)?);
+    let unseen_us = restarts.unseen_us.get(&tally.name)?;
+    resets::of_restart(log, &restarts.times_us, unseen_us)
+}
+
 /// The result of a check command, if a restart keeps its last attempt from deciding it.
 pub(super) fn check(context: &Context, tally: &CommandTally) -> Option<CheckResult> {
     let (control, error) = (control(context, tally), last_error(tally));
@@ -35,6 +43,10 @@ pub(super) fn check(context: &Context, tally: &CommandTally) -> Option<CheckResu
         (_, Some(file)) if has_passed => Some(format!(
             "it reads {}, which replaced results that a restart of the load destroyed before a check had seen them",
             sanitize(file)
+        )),
+        _ if has_passed && let Some(call) = unseen_reset(context, tally) => Some(format!(
+            "a restart of the load called `{}`, which may have reset the system's data before the check had seen it",
+            sanitize(call)
         )),
         (Some(ControlResult::Failed), _) if has_passed => None,
         (Some(ControlResult::Failed), _) => Some(format!(
@@ -87,7 +99,7 @@ pub(super) fn note(context: &Context) -> Option<String> {
     let is_unchecked =
         BTreeSet::from_iter(instances.iter().map(|own| &own.name)).len() < instances.len();
     if is_unchecked {
-        note += "; the final checks did not see the system before an earlier restart, which hides a loss if the load resets or rewrites its data";
+        note += "; the final checks did not see the system before an earlier restart, which hides a loss if the load writes the same keys again or resets its data unobserved";
     }
     if is_unchecked || tallies().any(|tally| is_excused(context, tally)) {
         note += &format!("; {ADVICE}");

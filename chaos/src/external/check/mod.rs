@@ -30,6 +30,7 @@ mod loss;
 mod omitted_faults;
 mod outage_scopes;
 mod reads_observed;
+mod resets;
 mod restores;
 mod routes;
 mod rows;

@@ -10,6 +10,12 @@ use super::{CommandSummary, CommandTally};
 #[serde(default)]
 pub struct LoadRestarts {
     pub count: u64,
+    /// The time of each restart.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub times_us: Vec<u64>,
+    /// By check: the times of the restarts before which it had not seen what the failed instance left.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub unseen_us: BTreeMap<String, Vec<u64>>,
     /// The instances before the first round of checks, in the order in which they ended.
     pub instances: Vec<LoadInstance>,
     /// The loads that were restarted after that round.

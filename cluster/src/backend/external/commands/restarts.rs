@@ -130,10 +130,17 @@ impl Commands {
                 .unwrap_or_else(monotonic);
             (self.restarts.first_us).get_or_insert(micros(first.saturating_sub(journal.origin())));
             self.restarts.record.count += 1;
+            let now_us = journal.now_us();
+            self.restarts.record.times_us.push(now_us);
             let ended_at = Some(self.entries[index].ended_at);
             let mut checks = self.select(|role| matches!(role, CommandRole::Check(_)));
             checks.retain(|&check| self.entries[check].last_success < ended_at);
             if !checks.is_empty() && self.restarts.record.deferred.is_empty() {
+                for &check in &checks {
+                    let name = self.entries[check].command.name.clone();
+                    let unseen_us = &mut self.restarts.record.unseen_us;
+                    unseen_us.entry(name).or_default().push(now_us);
+                }
                 let dirs = self.load_dirs(nodes);
                 (self.restarts.overwrites).guard(&dirs, checks.into_iter().collect());
             }
