@@ -7,7 +7,7 @@ const COMPARED_LINES: usize = 100;
 /// The length of the shortest group of a UUID, which may consist of letters alone.
 const MIN_HEX_DIGITS: usize = 4;
 
-/// An exit status, an output and failed tests, without the times, addresses and counts that differ between executions.
+/// An exit status, an output and failed tests. Equality ignores the times, addresses and counts that differ between executions.
 #[derive(Debug)]
 pub(super) struct Symptom {
     status: String,
@@ -20,7 +20,7 @@ pub(super) struct Symptom {
 
 impl PartialEq for Symptom {
     fn eq(&self, other: &Symptom) -> bool {
-        self.status == other.status && self.words == other.words
+        self.status == other.status && self.stable_words().eq(other.stable_words())
     }
 }
 
@@ -40,18 +40,22 @@ impl Symptom {
             status: status.to_owned(),
             words: texts
                 .flat_map(str::split_whitespace)
-                .map(without_numbers)
+                .map(str::to_owned)
                 .collect(),
             last_line: (*last_line).to_owned(),
             has_progress_count: earlier.iter().any(|line| line.contains(char::is_numeric)),
         })
     }
 
+    fn stable_words(&self) -> impl Iterator<Item = String> {
+        self.words.iter().map(|word| without_numbers(word))
+    }
+
     /// Whether this failure may use the load's files only to count them: it prints a number, and then ends exactly as a control
     /// without those files does, which prints all its words and more.
     pub fn may_only_count_files(&self, control: &Symptom) -> bool {
-        let mut of_control = control.words.iter();
-        let mut words = self.words.iter().filter(|word| !word.is_empty());
+        let mut of_control = control.stable_words();
+        let mut words = self.stable_words().filter(|word| !word.is_empty());
         self.has_progress_count
             && (&self.status, &self.last_line) == (&control.status, &control.last_line)
             && words.all(|word| of_control.any(|other| other == word))
@@ -65,7 +69,9 @@ impl Symptom {
         let mut words = self.words.iter().zip(first.words.iter().zip(&second.words));
         is_alike(first)
             && is_alike(second)
-            && words.all(|(own, (first, second))| own == first || first != second)
+            && words.all(|(own, (first, second))| {
+                first != second || without_numbers(own) == without_numbers(first)
+            })
     }
 }
 
@@ -88,6 +94,9 @@ mod tests {
         let of = |output| Symptom::new("exit 1", output, &[]).expect("an output");
         let (first, second) = (of("tmp.kQz: missing"), of("tmp.W_t-r: missing"));
         assert!(of("tmp.pYg: missing").is_shown_by(&first, &second));
+        assert!(
+            of("tmp.pYg: missing").is_shown_by(&of("tmp.k3z: missing"), &of("tmp.7aQ: missing"))
+        );
         assert!(!of("tmp.pYg: wrong").is_shown_by(&first, &second));
         assert!(!of("tmp.pYg: missing").is_shown_by(&first, &first));
     }
