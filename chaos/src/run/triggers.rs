@@ -136,14 +136,20 @@ impl Run<'_> {
         }
     }
 
+    /// The count that the trigger `acked` waits for.
+    fn acked(&self) -> u64 {
+        self.tracker.counts().1 + self.backend.acked_calls()
+    }
+
     fn arm(&mut self, index: usize, armed_at: Duration) {
+        let acked = self.acked();
         let triggers = &mut self.triggers;
         let Some(state) = triggers.states.get_mut(&index) else {
             return;
         };
         state.baseline = Some(Baseline {
             armed_at,
-            acked: self.tracker.counts().1,
+            acked,
             leader_changes: triggers.leader_changes,
             ever_unready: triggers.unready.clone(),
             assertions: AssertionMatches::default(),
@@ -199,7 +205,7 @@ impl Run<'_> {
                 .baseline
                 .as_ref()
                 .is_some_and(|since| match &state.trigger.event {
-                    TriggerEvent::Acked(count) => self.tracker.counts().1 >= since.acked + count,
+                    TriggerEvent::Acked(count) => self.acked() >= since.acked + count,
                     TriggerEvent::LeaderChanged(count) => {
                         self.triggers.leader_changes >= since.leader_changes + count
                     }
@@ -305,7 +311,7 @@ impl Run<'_> {
         };
         let hint = match &when.event {
             TriggerEvent::Acked(count) => {
-                let seen = self.tracker.counts().1.saturating_sub(since.acked);
+                let seen = self.acked().saturating_sub(since.acked);
                 return counted(*count, "acknowledged operation", seen);
             }
             TriggerEvent::LeaderChanged(count) => {

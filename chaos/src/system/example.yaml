@@ -89,6 +89,7 @@ clients: {run: "./kv-client {server:7000} {servers:7000}"}
 # load:
 #   order: {run: "./order.sh {servers:7000}", env: {SIZE: 3}, timeout: 10s}    # repeated, several at a time
 #   bench: {run: "./bench --duration {seconds}", long: true, image: "bench:1"}  # runs until after the last heal
+#   limits: {run: "./limits {seconds}", violates: [99]}                         # this exit code is a violation
 # checks:                                      # commands whose failure is a violation
 #   audit: {run: "./audit.sh", in: s1, retry: false}                   # after the recovery
 #   unique: {run: "./unique.sh {s1.ip}", during: true, violates: [1]}  # also during the faults

@@ -40,6 +40,9 @@ pub struct CommandSettings {
     /// For a setup command, the roles, servers and sidecars that it waits for. If there are none, it waits for all.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<String>,
+    /// For a load command, the exit codes that mean a violation. Those of a check are in its [`CheckRules`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub violating_codes: Vec<i32>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,6 +125,11 @@ impl CommandRole {
 }
 
 impl TestCommand {
+    /// Whether it is a load with `violates`.
+    pub fn is_judged_load(&self) -> bool {
+        !self.settings.violating_codes.is_empty()
+    }
+
     /// Whether it is told for how long to run, and then ends by itself.
     pub fn is_timed(&self) -> bool {
         let mut texts = self.run.0.iter().chain(self.settings.env.values());
@@ -144,6 +152,12 @@ impl TestCommands {
         let named = self.named.iter().find(|command| command.name == name);
         let of_template = self.templates.as_ref().and(CommandRole::of_file(name));
         named.map(|command| command.role.clone()).or(of_template)
+    }
+
+    /// Whether the command with this name is a load with `violates`.
+    pub fn is_judged_load(&self, name: &str) -> bool {
+        let mut named = self.named.iter();
+        named.any(|command| command.name == name && command.is_judged_load())
     }
 
     pub(crate) fn settings_mut(&mut self) -> impl Iterator<Item = &mut CommandSettings> {

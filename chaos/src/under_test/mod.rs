@@ -126,6 +126,11 @@ pub trait Backend {
         None
     }
 
+    /// The successful calls of the long loads so far, if no operations stand for the load.
+    fn acked_calls(&self) -> u64 {
+        0
+    }
+
     /// The time that the run has lost to other work on the machine so far.
     fn cpu_waits(&self) -> &[CpuWait] {
         &[]

@@ -59,7 +59,7 @@ pub(super) fn checks(context: &Context) -> Vec<CheckResult> {
     )
 }
 
-fn check(context: &Context, tally: &CommandTally) -> CheckResult {
+pub(super) fn check(context: &Context, tally: &CommandTally) -> CheckResult {
     let records = context.history.records.iter();
     let failures = Vec::from_iter(records.filter_map(|record| match &record.fact {
         Fact::CommandFailure(failure) if failure.name == tally.name => {

@@ -11,13 +11,13 @@ use crate::check::Findings;
 use crate::saved::record::{CommandTally, ControlResult, LoadRestarts};
 use crate::saved::result::{CheckId, CheckResult, ReasonCode};
 
-const ADVICE: &str = "keep the load and the checks repeatable: let the load append to its files as it goes, use new keys in each instance, and reset nothing when it starts (`pgbench -n`)";
+pub(super) const ADVICE: &str = "keep the load and the checks repeatable: let the load append to its files as it goes, use new keys in each instance, and reset nothing when it starts (`pgbench -n`)";
 
 fn restarts<'a>(context: &'a Context) -> Option<&'a LoadRestarts> {
     summary(context)?.restarts.as_ref()
 }
 
-fn control(context: &Context, tally: &CommandTally) -> Option<ControlResult> {
+pub(super) fn control(context: &Context, tally: &CommandTally) -> Option<ControlResult> {
     restarts(context)?.controls.get(&tally.name).copied()
 }
 

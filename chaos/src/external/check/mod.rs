@@ -25,6 +25,7 @@ mod idle_keys;
 mod ignored_keys;
 mod imported;
 mod joins;
+mod load_exits;
 mod load_restarts;
 mod loss;
 mod omitted_faults;
@@ -133,6 +134,7 @@ fn safety_checks(context: &Context, rows: &RunResult) -> Vec<CheckResult> {
     let mut checks = workload(context);
     mention_recreation(context, &mut checks);
     checks.extend(commands::checks(context));
+    checks.extend(load_exits::checks(context));
     let processes = context.history.header.servers.len() + context.history.asked.clients.len();
     checks.push(nodes_alive::check(context, processes));
     checks.extend(forbidden_events::check(context, &rows.panics));

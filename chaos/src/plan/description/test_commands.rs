@@ -136,17 +136,18 @@ fn test_command(
     let own: &[&str] = match section {
         "load" => {
             known.lists.push("seconds".to_owned());
-            &["run", "long"]
+            &["run", "long", "violates"]
         }
         "checks" => &["run", "retry", "during", "violates"],
         _ => &["run", "after"],
     };
+    let is_judged = section == "checks" || entries(entry.value).any(|(key, _)| key == "violates");
     let is_name_char = |ch: char| ch.is_ascii_alphanumeric() || "-_.".contains(ch);
     let problem = if name.is_empty() || !name.chars().all(is_name_char) {
         Some("use letters, digits, `-`, `_` and `.`")
     } else if SETTINGS.contains(&name.as_str()) || own.contains(&name.as_str()) {
         Some("that is a key of a command: add `run`, or choose another name")
-    } else if section == "checks" && check_title(&name).is_some() {
+    } else if is_judged && check_title(&name).is_some() {
         Some("a built-in check has that name: choose another")
     } else {
         None
@@ -182,7 +183,21 @@ fn test_command(
         "checks" => CommandRole::Check(check_rules(reader, retry, during, violates)),
         _ => CommandRole::Setup,
     };
+    if command.role.is_load() {
+        command.settings.violating_codes = exit_codes(reader, violates);
+    }
     Some(command)
+}
+
+fn exit_codes(reader: &mut Reader, violates: Option<RawEntry>) -> Vec<i32> {
+    let mut codes = Vec::new();
+    if let Some(entry) = violates {
+        for value in reader.texts(entry) {
+            let code = reader.whole_number(RawEntry { value, ..entry }, 1, 125);
+            codes.extend(code.map(|code| code as i32));
+        }
+    }
+    codes
 }
 
 fn check_rules(
@@ -191,13 +206,7 @@ fn check_rules(
     during: Option<RawEntry>,
     violates: Option<RawEntry>,
 ) -> CheckRules {
-    let mut violating_codes = Vec::new();
-    if let Some(entry) = violates {
-        for value in reader.texts(entry) {
-            let code = reader.whole_number(RawEntry { value, ..entry }, 1, 125);
-            violating_codes.extend(code.map(|code| code as i32));
-        }
-    }
+    let violating_codes = exit_codes(reader, violates);
     let is_continuous = reader.is_set(during);
     if let Some(during) = during
         && is_continuous
@@ -235,6 +244,7 @@ fn read_settings(reader: &mut Reader, keys: KeyMap, known: &PlaceholderScope) ->
         after: reader.each_scalar(raw.after, |reader, entry| {
             awaited_node(reader, entry, known)
         }),
+        violating_codes: Vec::new(),
     }
 }
 

@@ -33,18 +33,18 @@ pub(super) fn put(map: &mut YamlMap, commands: &TestCommands) {
 fn entry(named: &TestCommand) -> String {
     let mut map = YamlMap::default();
     map.put("run", command(&named.run));
+    let mut codes = &named.settings.violating_codes;
     match &named.role {
         CommandRole::LongLoad => map.put("long", "true"),
         CommandRole::Check(rules) => {
             map.put_some("retry", (!rules.retries).then_some("false"));
             map.put_some("during", rules.is_continuous.then_some("true"));
-            let codes = &rules.violating_codes;
-            map.put_some(
-                "violates",
-                (!codes.is_empty()).then(|| format!("{codes:?}")),
-            );
+            codes = &rules.violating_codes;
         }
         _ => {}
+    }
+    if !codes.is_empty() {
+        map.put("violates", format!("{codes:?}"));
     }
     put_settings(&mut map, &named.settings);
     map.flow()

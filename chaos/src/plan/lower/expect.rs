@@ -144,7 +144,9 @@ fn read_violated(reader: &mut Reader, entry: RawEntry, choice: &SystemChoice) ->
     let commands = description
         .map(|own| own.commands.clone())
         .unwrap_or_default();
-    let is_command = |name: &str| commands.role_of(name).is_some_and(|role| role.is_judged());
+    let is_command = |name: &str| {
+        commands.is_judged_load(name) || commands.role_of(name).is_some_and(|role| role.is_judged())
+    };
     let mut entries = Vec::new();
     for node in reader.texts(entry) {
         let names = node.text().unwrap_or_default().split(Expect::OR);

@@ -80,15 +80,25 @@ pub struct CommandTally {
     pub last_failure: Option<CommandFailure>,
 }
 
+impl CommandTally {
+    /// The latest failure, if it is a violation.
+    pub fn violation(&self) -> Option<&CommandFailure> {
+        let last = self.last_failure.as_ref();
+        last.filter(|last| last.kind == FailureKind::Violation)
+    }
+}
+
 impl CommandFailure {
     /// Whether another attempt cannot change what it shows.
     pub fn is_decisive(&self) -> bool {
         !matches!(self.kind, FailureKind::Failed | FailureKind::Undecided)
     }
 
-    /// `exit 1: charged twice`, with the failed tests or else the last line of output.
+    /// `exit 1: charged twice`, with the failed tests or else the last line of output that is no mere decoration.
     pub fn summary(&self) -> String {
-        match (&self.failed_tests[..], self.output.last()) {
+        let has_words = |line: &&String| line.contains(char::is_alphanumeric);
+        let line = self.output.iter().rfind(has_words).or(self.output.last());
+        match (&self.failed_tests[..], line) {
             ([], None) => self.status.clone(),
             ([], Some(line)) => format!("{}: {}", self.status, line.trim()),
             (tests, _) => format!("{}: {}", self.status, tests.join(", ")),

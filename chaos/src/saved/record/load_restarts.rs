@@ -108,8 +108,10 @@ fn control_result(
         let failure = tally.last_failure.as_ref();
         failure.map(|failure| (failure.kind, &failure.status))
     });
+    // A long load may run until the end, and then exit with a violation.
+    let has_violated = control.role.is_load() && control.violation().is_some();
     match has_passed {
-        _ if control.has_final_success => ControlResult::Passed,
+        _ if control.has_final_success && !has_violated => ControlResult::Passed,
         [false, true] => ControlResult::Passed,
         [true, false] => ControlResult::Undecided,
         _ if own_ending == control_ending => ControlResult::Failed,

@@ -163,7 +163,8 @@ impl Commands {
     }
 
     fn seconds_left(&self, journal: &Journal) -> u64 {
-        let left = self.planned_end.saturating_sub(journal.now()) + OVERTIME;
+        // A program may count the time that it needs to start.
+        let left = (self.planned_end.saturating_sub(journal.now())).max(self.head_start) + OVERTIME;
         left.as_secs_f64().round() as u64
     }
 
@@ -301,7 +302,10 @@ impl Commands {
         execution.exec.try_wait(&mut host.sandbox);
         // Without a fault, such a signal comes from the kernel or the program, as when memory runs out.
         let has_met_fault = self.last_fault >= execution.began;
+        let is_judged_load = self.entries[entry].command.is_judged_load();
         Some(match execution.exec.status() {
+            // A success after our signal is no verdict either.
+            Some(_) if execution.is_interrupted && is_judged_load => Ending::Stopped,
             Some(ExitStatus::Code(0)) => Ending::Exited(ExitStatus::Code(0)),
             Some(ExitStatus::TimedOut) => Ending::Cut("timed out"),
             Some(_) if execution.is_interrupted => Ending::Stopped,
@@ -409,12 +413,15 @@ impl Commands {
             return;
         };
         let is_decisive = failure.is_decisive();
+        // A short load must still show that it recovers.
+        let is_repeated = attempt.turn.is_some()
+            || (*entry.role() == CommandRole::Load && failure.kind == FailureKind::Violation);
         let had_same_kind = (entry.tally.last_failure.iter()).any(|last| last.kind == failure.kind);
         let is_recorded =
             entry.tally.failures < RECORDED_FAILURES || (is_decisive && !had_same_kind);
         entry.tally.failures += 1;
         entry.tally.last_failure = Some(failure.clone());
-        entry.is_done |= attempt.is_last || (is_decisive && attempt.turn.is_none());
+        entry.is_done |= attempt.is_last || (is_decisive && !is_repeated);
         if is_recorded {
             journal.report(Fact::CommandFailure(failure));
         }

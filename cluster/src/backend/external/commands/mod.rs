@@ -7,6 +7,7 @@
 mod checks;
 mod execution;
 mod failure_rate;
+mod head_start;
 mod hosts;
 mod load;
 mod outcome;
@@ -62,6 +63,8 @@ pub(super) struct Commands {
     records_operations: bool,
     /// The planned time of the final heal, since the start of the run.
     planned_end: Duration,
+    /// The time for which the long loads ran before the plan's time began.
+    head_start: Duration,
     /// The stage after the faults, with the monotonic time at which it began.
     stage: Option<(CommandStage, Duration)>,
     /// The monotonic time of the latest injection, heal or readiness of a restarted server.

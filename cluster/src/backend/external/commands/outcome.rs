@@ -70,6 +70,13 @@ impl Commands {
                 };
                 (kind, format!("{status}, but {objection}"))
             }
+            Ending::Exited(status @ ExitStatus::Code(code))
+                if command.settings.violating_codes.contains(code)
+                    // A long load that fails at its start is restarted.
+                    && (command.role == CommandRole::Load || self.has_been_answered()) =>
+            {
+                (FailureKind::Violation, status.to_string())
+            }
             Ending::Exited(status) => (meaning(&command.role, status), status.to_string()),
         };
         let last_lines = &lines[lines.len().saturating_sub(OUTPUT_LINES)..];

@@ -59,7 +59,13 @@ impl Commands {
         for index in self.select(|role| *role == CommandRole::LongLoad) {
             let name = &self.entries[index].command.name;
             let own = original.instances.iter().filter(|own| own.name == *name);
-            replay.insert(index, own.cloned().collect());
+            // The head start has begun the first instance, and may have seen its end.
+            let mut queue =
+                VecDeque::from_iter(own.skip(self.instances_of(index).count()).cloned());
+            if let Some(first) = self.running.iter_mut().find(|own| own.entry == index) {
+                first.attempt.replayed = queue.pop_front();
+            }
+            replay.insert(index, queue);
             if original.deferred.contains(name) && original.needs_second_round() {
                 self.restarts.deferred.push(index);
             }
@@ -91,7 +97,8 @@ impl Commands {
         let entry = &self.entries[index];
         let has_served = entry.tally.has_final_success
             && (self.answers.last > Some(self.last_fault) || !self.summary.is_traffic_observed);
-        !entry.is_done && !has_served
+        let is_early = !self.restarts.is_past_last_injection && self.may_end_early(index);
+        !entry.is_done && (is_early || !has_served)
     }
 
     /// Whether a long load that is not running is to start in the current stage. One that has only failed at its start has left nothing
@@ -308,7 +315,11 @@ impl Commands {
     /// Whether a restart, or the early end that led to it, may explain why a command has not succeeded.
     fn is_in_doubt(&self, index: usize, entry: &Entry) -> bool {
         let (restarts, tally) = (&self.restarts, &entry.tally);
-        if tally.has_final_success {
+        if *entry.role() == CommandRole::LongLoad
+            && let Some(violation) = tally.violation()
+        {
+            return restarts.first_us.is_some_and(|us| violation.began_us >= us);
+        } else if tally.has_final_success {
             return false;
         } else if *entry.role() == CommandRole::LongLoad {
             // The load has accompanied all faults, and only its restart fails.

@@ -1,5 +1,6 @@
 //! Starts an external system: hosts, files, programs, readiness probes and clients.
 
+mod load;
 mod setup;
 mod waits;
 
@@ -96,7 +97,6 @@ impl ExternalBackend {
         cluster.find_leader(progress)?;
         cluster.find_group_leaders(progress)?;
         notes.extend(partition_warning(plan, cluster.nodes.sidecars()));
-        notes.iter().for_each(|note| report(note));
         // The evidence of a join needs the digests from before the first write.
         let grows = !plan.newcomers().is_empty();
         if grows {
@@ -120,6 +120,8 @@ impl ExternalBackend {
         cluster
             .monitors
             .collect_unflushed(&mut cluster.nodes, &cluster.journal);
+        cluster.await_long_load(plan, progress)?;
+        notes.iter().for_each(|note| report(note));
         // The delays of startup are not those of the run.
         cluster.sample_cpu();
         let ready = monotonic();
