@@ -20,3 +20,6 @@ mod template;
 pub use conversation::Conversation;
 pub use event::{Direction, Event, Name, Reply};
 pub use names::{NameId, Names};
+
+mod tracker;
+pub use tracker::{Call, End, Segment, Subject, Tracker};
