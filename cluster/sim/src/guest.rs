@@ -262,6 +262,40 @@ pub fn bypass(from: BorrowedFd, to: BorrowedFd, is_allowed: bool) {
     let _ = hypercall(request::BYPASS, [from, to, is_allowed.into()]);
 }
 
+/// Makes the supervisor keep a copy of each segment that [bypasses](bypass) this descriptor, for [`take_copies`]. It sends
+/// an empty frame when many copies wait. Neither changes the subjects' schedule. Does nothing outside a simulation.
+pub fn copy_bypassed(from: BorrowedFd) {
+    if is_simulated() {
+        let _ = hypercall(request::COPY_BYPASSED, [from.as_raw_fd() as u64, 0, 0]);
+    }
+}
+
+/// Whether [`take_copies`] would yield any. This costs no intercepted call.
+pub fn has_copies() -> bool {
+    is_simulated() && page().copied_bytes.load(SeqCst) > 0
+}
+
+/// Yields the frames that were [copied](copy_bypassed) since the last call, in order, each with its monotonic time.
+pub fn take_copies(mut yield_frame: impl FnMut(Duration, &[u8])) {
+    if !has_copies() {
+        return;
+    }
+    let mut copies = vec![0_u8; page().copied_bytes.load(SeqCst) as usize];
+    let buffer = [copies.as_mut_ptr() as u64, copies.len() as u64, 0];
+    let now = hypercall(request::TAKE_COPIES, buffer).expect("the buffer is writable");
+    page().copied_bytes.store(0, SeqCst);
+    let clock_offset = page().monotonic.load(SeqCst) - now;
+    let mut rest = copies.as_slice();
+    while let Some((at, after_time)) = rest.split_first_chunk()
+        && let Some((length, after_length)) = after_time.split_first_chunk()
+    {
+        let frame;
+        (frame, rest) = after_length.split_at(u32::from_ne_bytes(*length) as usize);
+        let at = i64::from_ne_bytes(*at) + clock_offset;
+        yield_frame(Duration::from_nanos(at.unsigned_abs()), frame);
+    }
+}
+
 /// Sets the wall clock of the subjects in this network namespace, and returns its previous reading. Both are in
 /// nanoseconds since 1970.
 pub fn set_clock(wall: i64, rate_ppm: u64) -> i64 {

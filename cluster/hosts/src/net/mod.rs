@@ -3,6 +3,7 @@
 pub(crate) mod dns;
 pub(crate) mod link;
 pub(crate) mod network;
+pub(crate) mod observer;
 pub(crate) mod packet;
 pub(crate) mod subnet;
 pub(crate) mod switch;

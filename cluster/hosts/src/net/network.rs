@@ -19,6 +19,7 @@ use paxosctl_text::sanitize;
 
 use super::dns::{Directory, LookupHits};
 use super::link::{LinkTraffic, OtherPortTraffic};
+use super::observer::SegmentObserver;
 use super::switch::{Job, Switch};
 use crate::error::HostError;
 use crate::sandbox::reexec;
@@ -252,6 +253,16 @@ pub fn observe_payload(network: &Network, hosts: Vec<String>) {
 /// Whether the observed hosts have sent, and whether they have received, TCP or UDP data since the last call.
 pub fn take_payload(network: &Network) -> (bool, bool) {
     network.with_switch(|switch| std::mem::take(&mut switch.payload))
+}
+
+/// Shows the TCP segments of a network to `observer`. No host may have started yet.
+pub fn observe_segments(network: &Network, observer: Box<dyn SegmentObserver>) {
+    network.with_switch(|switch| switch.observer = Some(observer));
+}
+
+/// Returns when the observer has been shown all that the hosts have sent so far.
+pub fn catch_up(network: &Network) {
+    network.with_switch(Switch::catch_up);
 }
 
 impl Threads {

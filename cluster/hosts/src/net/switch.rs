@@ -6,6 +6,7 @@
 
 mod connections;
 mod ports;
+mod tap;
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -29,6 +30,7 @@ use paxosctl_sim::guest;
 
 use super::dns::{self, Directory, LookupHits, Zone};
 use super::link::{Link, LinkTraffic, OtherPortTraffic};
+use super::observer::SegmentObserver;
 use super::packet;
 use super::subnet::Subnet;
 use super::tcp::{Segment, half_open_probe, has_payload};
@@ -71,6 +73,7 @@ pub(crate) struct Switch {
     pub lookup_hits: LookupHits,
     /// Whether data was delivered from an observed host, and to one.
     pub payload: (bool, bool),
+    pub observer: Option<Box<dyn SegmentObserver>>,
 }
 
 /// A current or former host of the network.
@@ -134,6 +137,7 @@ impl Switch {
             directory: None,
             lookup_hits: LookupHits::new(),
             payload: (false, false),
+            observer: None,
         })
     }
 
@@ -144,6 +148,7 @@ impl Switch {
         let mut buffer = vec![0; packet::MAX_FRAME];
         loop {
             let ready = self.wait(&mut events);
+            self.show_bypassed();
             for event in &events[..ready] {
                 match event.data() {
                     JOB => {
@@ -202,6 +207,10 @@ impl Switch {
         self.by_address.retain(|_, other| *other != host);
         self.by_address.insert(address, host);
         self.hosts[host].subnet = subnet;
+        if let Some(observer) = &mut self.observer {
+            observer.host_joined(host, name);
+            guest::copy_bypassed(device.as_fd());
+        }
         self.hosts[host].device = Some(device.into());
         self.update_bypasses();
         Ok(Some(host))
@@ -251,6 +260,9 @@ impl Switch {
         self.read(host, usize::MAX, &mut buffer);
         self.hosts[host].half_open = self.connections.close_all(host);
         let device = self.hosts[host].device.take()?;
+        if let Some(observer) = &mut self.observer {
+            observer.host_left(monotonic(), host);
+        }
         let _ = self.epoll.delete(&device);
         if guest::is_simulated() {
             for peer in self.hosts.iter().filter_map(|port| port.device.as_ref()) {
@@ -269,10 +281,8 @@ impl Switch {
             let address =
                 |host: usize, port| SocketAddrV4::new(self.hosts[host].subnet.address, port);
             if !spared.contains(&self.hosts[peer].name) {
-                self.inject(
-                    peer,
-                    &half_open_probe(address(host, port), address(peer, peer_port)),
-                );
+                let probe = half_open_probe(address(host, port), address(peer, peer_port));
+                self.inject(peer, &probe);
             }
         }
     }
@@ -368,7 +378,9 @@ impl Switch {
         {
             return self.inject(from, &response);
         }
-        let Some(&to) = self.by_address.get(&address) else {
+        let to = self.by_address.get(&address).copied();
+        self.show(frame, |tap, at, segment| tap.sent(at, from, to, segment));
+        let Some(to) = to else {
             return self.forward_unassigned(from, address, frame);
         };
         let route = self.route(LinkId { from, to }, frame);
@@ -443,6 +455,7 @@ impl Switch {
         } else if !self.hosts.iter().any(|host| host.subnet.has(address))
             && let Some(reply) = packet::unreachable(frame)
         {
+            self.show(frame, |tap, at, segment| tap.unreachable(at, segment));
             self.inject(from, &reply);
         }
     }
@@ -492,10 +505,15 @@ impl Switch {
     }
 
     /// Delivers a frame that the switch generated. A host that is not reading misses it, like any packet.
-    fn inject(&self, host: usize, frame: &[u8]) {
-        if let Some(device) = &self.hosts[host].device {
-            let _ = unistd::write(device, frame);
-        }
+    fn inject(&mut self, host: usize, frame: &[u8]) {
+        self.write(host, frame);
+    }
+
+    /// Hands a frame to a host, and returns whether the host took it.
+    fn write(&mut self, host: usize, frame: &[u8]) -> bool {
+        self.show(frame, |tap, at, segment| tap.delivered(at, segment));
+        let device = self.hosts[host].device.as_ref();
+        device.is_some_and(|device| unistd::write(device, frame).is_ok())
     }
 
     /// Passes a frame on from one side of its link.
@@ -545,8 +563,7 @@ impl Switch {
     }
 
     fn deliver(&mut self, way: LinkId, frame: &[u8]) {
-        let device = self.hosts[way.to].device.as_ref();
-        let written = device.is_some_and(|device| unistd::write(device, frame).is_ok());
+        let written = self.write(way.to, frame);
         let link = &mut self.links[way.from][way.to];
         if written {
             link.count_passed(frame);

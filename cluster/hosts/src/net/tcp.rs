@@ -1,7 +1,8 @@
 //! Parses TCP segments and builds the resets for a connection that does not exist (RFC 9293, 3.10.7).
 
-use std::net::SocketAddrV4;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
+use super::observer::TcpSegment;
 use super::packet::{Datagram, MIN_IP_HEADER, MIN_TCP_HEADER, TCP, VNET_HEADER, checksum_fold};
 
 const FIN: u8 = 0x01;
@@ -9,16 +10,16 @@ const SYN: u8 = 0x02;
 const RST: u8 = 0x04;
 const ACK: u8 = 0x10;
 
-/// The headers of a segment.
+/// The headers and the payload of a segment.
 pub(crate) struct Segment<'a> {
     ip: &'a [u8],
     tcp: &'a [u8],
-    payload: usize,
+    payload: &'a [u8],
 }
 
 /// Whether the frame carries an application's data, by TCP or UDP.
 pub(crate) fn has_payload(frame: &[u8]) -> bool {
-    Segment::parse(frame).is_some_and(|segment| segment.payload > 0)
+    Segment::parse(frame).is_some_and(|segment| !segment.payload.is_empty())
         || Datagram::parse(frame).is_some()
 }
 
@@ -28,7 +29,7 @@ struct Endpoints<'a> {
     to: (&'a [u8], &'a [u8]),
 }
 
-impl Segment<'_> {
+impl<'a> Segment<'a> {
     /// `None` if the frame is not TCP, or is a later IP fragment.
     pub fn parse(frame: &[u8]) -> Option<Segment<'_>> {
         let packet = frame.get(VNET_HEADER..)?;
@@ -38,11 +39,27 @@ impl Segment<'_> {
             return None;
         }
         let (tcp, payload) = rest.split_at_checked(usize::from(*rest.get(12)? >> 4) * 4)?;
-        (tcp.len() >= MIN_TCP_HEADER).then_some(Segment {
-            ip,
-            tcp,
-            payload: payload.len(),
-        })
+        (tcp.len() >= MIN_TCP_HEADER).then_some(Segment { ip, tcp, payload })
+    }
+
+    pub fn fields(&self) -> TcpSegment<'a> {
+        let address = |at: usize| {
+            Ipv4Addr::new(
+                self.ip[at],
+                self.ip[at + 1],
+                self.ip[at + 2],
+                self.ip[at + 3],
+            )
+        };
+        let (from, to) = self.port_numbers();
+        TcpSegment {
+            from: SocketAddrV4::new(address(12), from),
+            to: SocketAddrV4::new(address(16), to),
+            sequence: self.u32_at(4),
+            acknowledged: self.u32_at(8),
+            flags: self.tcp[13],
+            payload: self.payload,
+        }
     }
 
     /// The connection's key on a directed link: source and destination port.
@@ -81,7 +98,8 @@ impl Segment<'_> {
 
     /// The reset that a closed port sends.
     pub fn refusal(&self) -> Vec<u8> {
-        let length = self.payload as u32 + u32::from(self.has(SYN)) + u32::from(self.has(FIN));
+        let length =
+            self.payload.len() as u32 + u32::from(self.has(SYN)) + u32::from(self.has(FIN));
         let next = self.u32_at(4).wrapping_add(length);
         self.reversed().segment(0, next, RST | ACK)
     }

@@ -29,6 +29,8 @@ pub mod request {
     pub const CODE: u64 = 9;
     pub const DECLARE_LAYER: u64 = 10;
     pub const DECLARE_OVERLAY: u64 = 11;
+    pub const COPY_BYPASSED: u64 = 12;
+    pub const TAKE_COPIES: u64 = 13;
 }
 
 /// All times are in nanoseconds.
@@ -62,4 +64,7 @@ pub struct Page {
     pub firings: AtomicU64,
     /// The number of child processes that have crashed.
     pub crashes: AtomicU64,
+    /// The length of the copies of bypassed segments that wait for [`request::TAKE_COPIES`]. Each copy is its virtual time
+    /// as an `i64`, its length as a `u32`, and the frame.
+    pub copied_bytes: AtomicU64,
 }

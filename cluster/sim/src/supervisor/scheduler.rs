@@ -195,6 +195,8 @@ impl Machine {
             .store(if is_subject { thread.tid.0 } else { 0 }, Relaxed);
         page.is_writing
             .store(call.is_some_and(Call::writes), Relaxed);
+        page.copied_bytes
+            .store(self.network.copies.len() as u64, Relaxed);
         self.publish_time(ROOT);
     }
 

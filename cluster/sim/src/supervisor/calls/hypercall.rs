@@ -43,6 +43,16 @@ impl Machine {
                     direct.remove(&to)
                 };
             }
+            request::COPY_BYPASSED => {
+                let node = self.node_of_wire(call, first)?;
+                self.network.hosts[node].copies_bypassed = true;
+            }
+            request::TAKE_COPIES => {
+                let copies = self.network.copies.get(..second as usize);
+                call.tid.write_all(first, copies.ok_or(Errno::EINVAL)?)?;
+                self.network.copies.drain(..second as usize);
+                return Ok(Outcome::Return(self.now as u64));
+            }
             request::SET_CLOCK => {
                 let clocks = &mut self.nodes[call.node].clocks;
                 let before = clocks.read(ClockKind::Wall, self.now);

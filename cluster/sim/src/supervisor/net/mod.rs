@@ -36,6 +36,8 @@ const NAME_SERVER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 11));
 const DATAGRAM_BUFFER: usize = 212_992;
 const DATAGRAM_OVERHEAD: usize = 768;
 const TIME_WAIT: Nanos = 60 * SECOND;
+/// The length of [`Network::copies`] at which the switch is woken to take them.
+const COPIES_WAKEUP_BYTES: usize = 64 << 10;
 
 #[derive(Default)]
 pub struct Host {
@@ -44,6 +46,8 @@ pub struct Host {
     pub wire: Option<VecDeque<Vec<u8>>>,
     /// The nodes to which TCP data may bypass the switch.
     pub direct: BTreeSet<NodeId>,
+    /// Whether those segments go into [`Network::copies`].
+    pub copies_bypassed: bool,
     bound: BTreeSet<(u16, SocketId)>,
     /// By local and remote address.
     connections: BTreeMap<(SocketAddr, SocketAddr), SocketId>,
@@ -101,6 +105,8 @@ pub struct Network {
     /// Those whose readiness may have risen.
     pub changed_sockets: BTreeSet<SocketId>,
     pub changed_wires: BTreeSet<NodeId>,
+    /// The bypassed segments that the switch has yet to observe, as [`crate::abi::page::Page::copied_bytes`] describes them.
+    pub copies: Vec<u8>,
 }
 
 impl Network {
@@ -117,6 +123,7 @@ impl Network {
             timeouts: BTreeSet::new(),
             changed_sockets: BTreeSet::new(),
             changed_wires: BTreeSet::new(),
+            copies: Vec::new(),
         }
     }
 
@@ -191,17 +198,34 @@ impl Network {
         }
         // A segment must not overtake those that wait for the switch.
         let may_bypass = matches!(&packet.body, Body::Tcp(segment) if !segment.has(SYN | FIN | RST))
-            && host.wire.as_ref().is_some_and(VecDeque::is_empty);
+            && (host.wire.as_ref()).is_some_and(|wire| wire.iter().all(Vec::is_empty));
         if may_bypass
             && let Some(&peer) = host
                 .direct
                 .iter()
                 .find(|&&peer| self.hosts[peer].addresses.contains(&to))
         {
+            if host.copies_bypassed {
+                self.copy(node, &packet);
+            }
             return self.carry(peer, packet);
         }
         if let Some(wire) = &mut self.hosts[node].wire {
             wire.push_back(packet.encode());
+            self.changed_wires.insert(node);
+        }
+    }
+
+    fn copy(&mut self, node: NodeId, packet: &Packet) {
+        let frame = packet.encode();
+        self.copies.extend(self.now.to_ne_bytes());
+        self.copies.extend((frame.len() as u32).to_ne_bytes());
+        self.copies.extend(frame);
+        if self.copies.len() >= COPIES_WAKEUP_BYTES
+            && let Some(wire) = &mut self.hosts[node].wire
+            && wire.is_empty()
+        {
+            wire.push_back(Vec::new());
             self.changed_wires.insert(node);
         }
     }
