@@ -203,7 +203,8 @@ fn not_for(path: &[&str], class: &[SystemClass]) -> Option<(SystemClass, &'stati
             (SystemClass::TheChat, PAUSE_HINT),
             (SystemClass::Maelstrom, PAUSE_HINT),
         ],
-        ["events" | "require" | "forbid" | "release" | "fail_fast"] | ["expect", "growth"] => &[
+        ["events" | "require" | "forbid" | "release" | "fail_fast" | "observe"]
+        | ["expect", "growth"] => &[
             (SystemClass::TheChat, DESCRIBED_HINT),
             (SystemClass::Maelstrom, DESCRIBED_HINT),
         ],

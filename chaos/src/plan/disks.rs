@@ -1,11 +1,22 @@
-//! The facilities that a plan requires of its servers: breakable disks, skewable clocks and output triggers.
+//! The facilities that a plan requires of its servers: breakable disks, skewable clocks, output triggers and observed calls.
 
 use paxosctl_faults::host::HostFault;
 
 use super::{Activity, DiskKind, Plan};
 use crate::fault::{DiskDamage, FaultEffect};
+use crate::system::ProtocolSpec;
 
 impl Plan {
+    /// Whether the switch observes calls, because the plan requests it or the system is tested with commands.
+    pub fn observes_calls(&self) -> bool {
+        self.requests_calls
+            || self.system.description().is_some_and(|description| {
+                let protocol = ProtocolSpec::from_command(&description.client);
+                !description.commands.is_empty()
+                    || protocol.is_some_and(ProtocolSpec::runs_commands)
+            })
+    }
+
     /// Whether servers get breakable disks, because the plan requests them or its faults need them. Only a breakable
     /// disk can lose unsynced data.
     pub fn needs_disks(&self) -> bool {

@@ -85,6 +85,7 @@ faults:
 # release: current                # or previous, if the system description names that release
 # fail_fast: true                 # end the run soon after a crash, or another violation that waiting cannot undo
 # probe: false                    # no writes of paxosctl's own, which measure outages and test each server
+# observe: [calls]                # report the calls between the hosts, as for a system with commands
 # regression: {runs: 12, sim: true}   # how `run --regression` runs this plan; `paxosctl keep` writes it
 # prepare_for: [remove]           # the servers get the `server_args` of these actions, even without such a fault
 settle: 15s

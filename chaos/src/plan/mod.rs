@@ -323,6 +323,9 @@ pub struct Plan {
     /// `false` forbids the probe's writes, and `true` makes it write although the plan has no limit on outages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probe: Option<bool>,
+    /// Whether the plan says `observe: [calls]`; see [`Plan::observes_calls`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub requests_calls: bool,
     /// Describes this plan only, so derived plans do not inherit it.
     #[serde(skip)]
     pub regression: Option<Regression>,

@@ -143,7 +143,7 @@ keys! {
         claims: "claims", cluster: "cluster", script: "script", traffic: "traffic",
         faults: "faults", stalls: "stalls", prepare_for: "prepare_for", settle: "settle", expect: "expect",
         events: "events", require: "require", release: "release", fail_fast: "fail_fast", probe: "probe",
-        forbid: "forbid", regression: "regression",
+        forbid: "forbid", observe: "observe", regression: "regression",
     }
 }
 

@@ -277,6 +277,7 @@ fn plan(model: Model, claim: Claim) -> Plan {
         stalls: None,
         prepare_for: Vec::new(),
         regression: None,
+        requests_calls: false,
         faults_until: None,
         events: Default::default(),
         release: Default::default(),

@@ -80,6 +80,7 @@ fn options(plan: &Plan) -> String {
     );
     text.extend((!plan.release.is_current()).then_some("release: previous\n"));
     text.extend(plan.fail_fast.then_some("fail_fast: true\n"));
+    text.extend(plan.requests_calls.then_some("observe: [calls]\n"));
     text.extend(plan.probe.map(|probe| format!("probe: {probe}\n")));
     text
 }

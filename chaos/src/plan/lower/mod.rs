@@ -150,6 +150,11 @@ pub(super) fn read_plan(
     let events = plan_events(reader, &raw, system, lowered.plain_disk);
     let fail_fast = reader.is_set(raw.fail_fast);
     let probe = reader.parse_scalar(raw.probe, crate::units::boolean);
+    let requests_calls = raw.observe.is_some_and(|entry| {
+        let help = "write `observe: [calls]`";
+        let names = reader.known_names(entry, str::to_owned, &["calls"], "cannot observe", help);
+        !names.is_empty()
+    });
     let release = read_release(reader, raw.release, system).unwrap_or_default();
     let regression = read_regression(reader, raw.regression);
     let plan = Plan {
@@ -170,6 +175,7 @@ pub(super) fn read_plan(
         release,
         fail_fast,
         probe,
+        requests_calls,
         regression,
         faults_until: None,
         settle: settle?,

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `node_map`, `host`, `server` | names and paths; one isolated host; one server's processes |
 //! | `journal` | the run's clock, and what is reported to the run loop |
+//! | `calls` | the calls that the switch observes |
 //! | `nodes` | the network, the servers and sidecars, and their readiness |
 //! | `client` | the plan's clients |
 //! | `monitors` | evidence from assertions, storage, output, resources and CPU waits |
@@ -22,6 +23,7 @@
 //! | `ending` | the probe's client, and the state machine of the roll calls, the final reads and the closing phase |
 
 mod actions;
+mod calls;
 mod client;
 mod commands;
 mod control_run;

@@ -182,6 +182,7 @@ impl Backend for ExternalBackend {
             recreations,
             assumed_ready: assumed.map(|node| node.name.clone()).collect(),
             commands: self.commands.summary(),
+            calls: self.nodes.calls().log(self.journal.now_us()).map(Box::new),
             unmatched_answer: self.nodes.map().pointer_evidence.unmatched().map(Box::new),
             ..observed
         }

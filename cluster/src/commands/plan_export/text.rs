@@ -151,6 +151,7 @@ pub(super) fn plan(
         stalls: None,
         prepare_for: Vec::new(),
         regression: None,
+        requests_calls: false,
         faults_until: None,
         events: Default::default(),
         release: Default::default(),

@@ -33,6 +33,7 @@ pub(super) fn without_traffic(servers: u16, clients: Vec<String>) -> Plan {
         stalls: None,
         prepare_for: Vec::new(),
         regression: None,
+        requests_calls: false,
         faults_until: None,
         events: Default::default(),
         release: Default::default(),

@@ -21,6 +21,7 @@ use paxosctl_engine::workload::Model;
 use paxosctl_faults::ServerId;
 use paxosctl_hosts::{Disk, Network};
 
+use super::calls::Calls;
 use super::error::StartError;
 use super::journal::Journal;
 use super::node_map::{NodeMap, split_name};
@@ -40,6 +41,7 @@ pub struct Nodes {
     map: NodeMap,
     order: DependencyOrder,
     network: Network,
+    calls: Calls,
     servers: Vec<Server>,
     sidecars: Vec<Sidecar>,
     /// Readiness probes of restarted servers that are not ready yet, by server index.
@@ -56,6 +58,7 @@ impl Nodes {
     /// A host cannot be created.
     pub fn new(plan: &Plan, map: NodeMap, seed: u64) -> Result<Nodes, StartError> {
         let network = Network::start(seed)?;
+        let calls = Calls::new(plan, &map, &network);
         if map.uses_names {
             paxosctl_hosts::internal::set_directory(&network, map.directory(Vec::new()));
         }
@@ -70,6 +73,7 @@ impl Nodes {
             order: DependencyOrder::new(&map.description, servers.len() as u16),
             map,
             network,
+            calls,
             servers,
             sidecars,
             restarting: BTreeMap::new(),
@@ -92,6 +96,10 @@ impl Nodes {
 
     pub fn network(&self) -> &Network {
         &self.network
+    }
+
+    pub fn calls(&self) -> &Calls {
+        &self.calls
     }
 
     pub fn servers(&self) -> &[Server] {

@@ -124,7 +124,9 @@ impl ExternalBackend {
         notes.iter().for_each(|note| report(note));
         // The delays of startup are not those of the run.
         cluster.sample_cpu();
+        cluster.nodes.calls().clear_log();
         let ready = monotonic();
+        cluster.nodes.calls().set_time_zero(ready);
         let written = output_timestamps::record_run_start(cluster.nodes.map().root(), ready);
         written.map_err(|error| StartError::File(cluster.nodes.map().root().to_owned(), error))?;
         cluster.journal.begin(ready);
