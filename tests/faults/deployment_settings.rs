@@ -134,6 +134,7 @@ fn the_except_clauses_of_a_script_decide_whether_its_exit_is_a_crash() {
     require(&[Need::Program("python3")]);
     let (abort, unclear) = (Some(Crash::Abort), Some(Crash::Unclear));
     let (refused, cancelled) = ("OSError(111, 'refused')", "asyncio.CancelledError()");
+    let group = "ExceptionGroup('tasks', [OSError(111, 'refused')])";
     let (print, log) = ("traceback.print_exc()", "logging.exception('lost')");
     for (raised, clauses, wrapper, expected) in [
         (refused, format!("except: {print}; exit(1)"), "", None),
@@ -183,6 +184,13 @@ fn the_except_clauses_of_a_script_decide_whether_its_exit_is_a_crash() {
             format!("except Exception: {log}; exit(1)"),
             "",
             unclear,
+        ),
+        (group, "except OSError: exit('lost')".into(), "", abort),
+        (
+            group,
+            format!("except Exception: {print}; exit(1)"),
+            "",
+            None,
         ),
     ] {
         let workdir = Workdir::new();

@@ -8,6 +8,8 @@ pub(super) const HEADING: &str = "Traceback (most recent call last):";
 pub(super) const IN_MODULE: &str = "in <module>";
 pub(super) const IN_MAIN_MODULE: &str = "in _run_module_as_main";
 const GROUP_HEADING: &str = "  + Exception Group Traceback (";
+/// Begins the lines of a group's own traceback. Those of its members are indented further.
+const GROUP_BOX: &str = "  | ";
 
 /// The exit codes after an uncaught exception: 120 if the interpreter also fails to flush its output.
 pub(super) const UNCAUGHT_CODES: [i32; 2] = [1, 120];
@@ -47,10 +49,14 @@ fn is_outermost_frame(frame: &str) -> bool {
 /// Python reads the source files while it prints the frames, so the lines of other threads may come between them.
 pub(super) fn is_fatal(rest: &[String], max_last_lines: usize) -> bool {
     let own = rest.iter().take_while(|line| !ends_with_heading(line));
+    let own = own.map(|line| line.strip_prefix(GROUP_BOX).unwrap_or(line));
     let mut frames = own.enumerate().filter(|(_, line)| is_frame(line));
     frames.next().is_some_and(|(first, frame)| {
         let last = frames.last().map_or(first, |(last, _)| last);
-        is_outermost_frame(frame) && count_margin_lines(&rest[last..]) <= max_last_lines
+        // The exception of a group is not at the margin.
+        let boxed_lines = usize::from(rest[first].starts_with(GROUP_BOX));
+        is_outermost_frame(frame)
+            && boxed_lines + count_margin_lines(&rest[last..]) <= max_last_lines
     })
 }
 

@@ -49,6 +49,8 @@ pub(super) struct Chain {
     catching_frame: String,
     /// The line below that frame, which quotes its source.
     catching_source: String,
+    /// That exception, which may be a group.
+    raised: String,
     /// That exception, or the last member of its group.
     pub exception: String,
 }
@@ -83,6 +85,7 @@ impl Chain {
             expected = match expected {
                 Expected::Frame if is_frame(text) => {
                     text.clone_into(&mut chain.catching_frame);
+                    chain.raised.clear();
                     Expected::Source
                 }
                 Expected::Source if !is_exception(text) => {
@@ -90,6 +93,9 @@ impl Chain {
                     Expected::Exception
                 }
                 Expected::Source | Expected::Exception if is_exception(text) => {
+                    if chain.raised.is_empty() {
+                        text.clone_into(&mut chain.raised);
+                    }
                     text.clone_into(&mut chain.exception);
                     Expected::Link(MAX_MESSAGE_LINES)
                 }
@@ -142,7 +148,7 @@ impl Chain {
                     .rsplit([' ', ','])
                     .find_map(|word| word.parse().ok())?,
                 source: self.catching_source.clone(),
-                exception: self.exception.clone(),
+                exception: self.raised.clone(),
             })
         } else {
             return None;
@@ -180,9 +186,10 @@ fn asyncio_message(earlier: impl Iterator<Item = (usize, String)>) -> Option<(us
     None
 }
 
-/// The chain that the last heading of an output begins, with the index of that heading.
+/// The chain that the last heading of an output begins, with the index of that heading. The members of a group do not count.
 fn last_chain(output: &[String]) -> Option<(usize, Chain)> {
-    let heading = output.iter().rposition(|line| ends_with_heading(line))?;
+    let is_outermost = |line: &String| ends_with_heading(line) && !line.starts_with("    ");
+    let heading = output.iter().rposition(is_outermost)?;
     Some((heading, Chain::read(output[heading..].iter().cloned())?))
 }
 
