@@ -14,6 +14,7 @@ pub mod external;
 pub mod fail_fast;
 pub mod fault;
 pub mod input_files;
+pub mod load_calls;
 pub mod name;
 pub mod passwords;
 pub mod plan;

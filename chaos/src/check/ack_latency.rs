@@ -10,10 +10,20 @@ use crate::saved::history::micros;
 use crate::saved::result::ReasonCode::NoTraffic;
 use crate::saved::result::{CheckResult, Latency};
 
-/// `sorted` holds all latencies from sending to acknowledgement, ascending.
+/// Latencies in ascending order, each with the number of times that it occurred.
+pub(crate) trait Latencies: Iterator<Item = (u64, u64)> + Clone {}
+
+impl<T: Iterator<Item = (u64, u64)> + Clone> Latencies for T {}
+
+/// Ascending latencies that each occurred once.
+pub(crate) fn once_each(sorted: &[u64]) -> impl Latencies {
+    sorted.iter().map(|&latency_us| (latency_us, 1))
+}
+
+/// `sorted` holds all latencies from sending to acknowledgement.
 pub(crate) fn check(
     base: &CheckBase,
-    sorted: &[u64],
+    sorted: impl Latencies,
     requests: impl Iterator<Item = OpenRequest>,
 ) -> Vec<CheckResult> {
     let expected = base.plan.expect.ack_latency;
@@ -41,13 +51,14 @@ pub(crate) fn check_limits(
     timing: Timing,
     expected: AckLatency,
     unit: &'static str,
-    sorted: &[u64],
+    sorted: impl Latencies,
 ) -> Vec<CheckResult> {
     if expected == AckLatency::default() {
         return Vec::new();
     }
     let limits = [expected.p50, expected.p95, expected.p99, expected.max];
-    let measured = latency(sorted).map(|all| [all.p50_us, all.p95_us, all.p99_us, all.max_us]);
+    let measured = weighted_latency(sorted.clone())
+        .map(|all| [all.p50_us, all.p95_us, all.p99_us, all.max_us]);
     let mut results = Vec::new();
     for (index, (check, limit)) in CheckSpec::timed_by(timing).zip(limits).enumerate() {
         let Some(limit_us) = limit.map(micros) else {
@@ -68,9 +79,9 @@ pub(crate) fn check_limits(
                     time(limit_us)
                 )
             });
-            let slow = sorted.len() - sorted.partition_point(|&took_us| took_us <= limit_us);
+            let slow = total(sorted.clone().filter(|(took_us, _)| *took_us > limit_us));
             let predicate = format!("took longer than {}", time(limit_us));
-            findings.set_amount(Amount::new(slow as u64, unit, &predicate).of(sorted.len() as u64));
+            findings.set_amount(Amount::new(slow, unit, &predicate).of(total(sorted.clone())));
         }
         let sign = if measured_us > limit_us { ">" } else { "≤" };
         let summary = format!("{} {sign} {}", time(measured_us), time(limit_us));
@@ -81,34 +92,46 @@ pub(crate) fn check_limits(
 
 /// Summarizes ascending latencies as percentiles.
 pub(crate) fn latency(sorted: &[u64]) -> Option<Latency> {
+    weighted_latency(once_each(sorted))
+}
+
+pub(crate) fn weighted_latency(sorted: impl Latencies) -> Option<Latency> {
     Some(Latency {
-        p50_us: percentile(sorted, 0.5)?,
-        p95_us: percentile(sorted, 0.95)?,
-        p99_us: percentile(sorted, 0.99)?,
+        p50_us: percentile(sorted.clone(), 0.5)?,
+        p95_us: percentile(sorted.clone(), 0.95)?,
+        p99_us: percentile(sorted.clone(), 0.99)?,
         max_us: percentile(sorted, 1.0)?,
     })
 }
 
-/// Nearest-rank percentile of ascending data: the smallest value that at least `share` of all values do not exceed.
-fn percentile(sorted: &[u64], share: f64) -> Option<u64> {
-    let rank = (share * sorted.len() as f64).ceil() as usize;
-    sorted.get(rank.clamp(1, sorted.len().max(1)) - 1).copied()
+fn total(latencies: impl Latencies) -> u64 {
+    latencies.map(|(_, count)| count).sum()
+}
+
+/// Nearest-rank percentile: the smallest value that at least `share` of all values do not exceed.
+fn percentile(mut sorted: impl Latencies, share: f64) -> Option<u64> {
+    let (rank, mut seen) = ((share * total(sorted.clone()) as f64).ceil() as u64, 0);
+    sorted.find_map(|(latency_us, count)| {
+        seen += count;
+        (seen >= rank).then_some(latency_us)
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::percentile;
+    use super::{once_each, percentile};
 
     #[test]
     fn percentiles_are_exact_ranks() {
         let data: Vec<u64> = (1..=100).collect();
-        assert_eq!(percentile(&data, 0.5), Some(50));
-        assert_eq!(percentile(&data, 0.95), Some(95));
-        assert_eq!(percentile(&data, 0.99), Some(99));
-        assert_eq!(percentile(&data, 1.0), Some(100));
-        assert_eq!(percentile(&[7], 0.5), Some(7));
-        assert_eq!(percentile(&[1, 2], 0.5), Some(1));
-        assert_eq!(percentile(&[1, 2], 0.51), Some(2));
-        assert_eq!(percentile(&[], 0.5), None);
+        assert_eq!(percentile(once_each(&data), 0.5), Some(50));
+        assert_eq!(percentile(once_each(&data), 0.95), Some(95));
+        assert_eq!(percentile(once_each(&data), 0.99), Some(99));
+        assert_eq!(percentile(once_each(&data), 1.0), Some(100));
+        assert_eq!(percentile(once_each(&[7]), 0.5), Some(7));
+        assert_eq!(percentile(once_each(&[1, 2]), 0.5), Some(1));
+        assert_eq!(percentile(once_each(&[1, 2]), 0.51), Some(2));
+        assert_eq!(percentile(once_each(&[]), 0.5), None);
+        assert_eq!(percentile([(1, 98), (9, 2)].into_iter(), 0.99), Some(9));
     }
 }

@@ -10,6 +10,7 @@ use crate::saved::result::{CheckId, CheckResult};
 /// `first_unacked` describes the first unacknowledged request.
 pub(crate) fn check(
     base: &CheckBase,
+    noun: &'static str,
     (acked, sent): (u64, u64),
     first_unacked: impl FnOnce() -> Option<String>,
 ) -> Option<CheckResult> {
@@ -23,13 +24,12 @@ pub(crate) fn check(
                 format!("; the first unacknowledged one is {first}")
             });
             format!(
-                "{acked} of {sent} {}s were acknowledged ({}), but the plan requires {}%{first}",
-                base.request_noun,
+                "{acked} of {sent} {noun}s were acknowledged ({}), but the plan requires {}%{first}",
                 percent(acked, sent),
                 (required * 100_000.0).round() / 1000.0
             )
         });
-        let amount = Amount::new(sent - acked, base.request_noun, "were not acknowledged");
+        let amount = Amount::new(sent - acked, noun, "were not acknowledged");
         findings.set_amount(amount.of(sent));
     }
     let comparisons = u64::from(sent > 0 && required > 0.0);

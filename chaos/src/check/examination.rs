@@ -59,16 +59,18 @@ impl<'a> Examination<'a> {
     }
 
     /// Adds the disturbances that a run of any system can have. `reads_end_us` is the end of the final reads, if the run went
-    /// on after them.
+    /// on after them. `definite` lists the checks whose violations do not depend on any lateness.
     pub(crate) fn add_common_disturbances(
         &mut self,
         impact: &dyn FaultImpact,
         reads_end_us: Option<u64>,
+        definite: Vec<CheckId>,
     ) {
         let (base, case) = (self.base, &mut self.case);
         case.lost_time = starvation::lost_time(base, impact);
         let latency = self.rows.traffic.latency;
-        let starvation = starvation::disturbance(base, case.lost_time, reads_end_us, latency);
+        let starvation =
+            starvation::disturbance(base, case.lost_time, reads_end_us, latency, definite);
         case.disturbances.push(starvation);
         case.disturbances.extend(deviation::disturbance(base));
     }

@@ -56,6 +56,8 @@ pub(crate) struct Scope {
     pub acks: Vec<(u64, u64, u16)>,
     /// Sorted by their invocations.
     pub waits: Vec<Wait>,
+    /// Whether the waits are errors that came promptly, which no overload excuses.
+    pub is_definite: bool,
 }
 
 /// How a scope's operations sample the system, which decides how long an outage can possibly have been.
@@ -145,7 +147,11 @@ pub(crate) fn check<'c>(base: &'c CheckBase, limit: Limit, evidence: &Evidence) 
             time(limit_us)
         );
         if proven.length_us() > limit_us {
-            let section = findings.missed((proven.from_us, proven.to_us), limit_us);
+            let section = if outage.scope.is_definite {
+                findings.untimed()
+            } else {
+                findings.missed((proven.from_us, proven.to_us), limit_us)
+            };
             // A fault from which the system did not recover has ended, but belongs to the damage.
             let interval_us = (possible.from_us, proven.to_us);
             section.violate_during((proven.from_us, None), interval_us, || Violation {

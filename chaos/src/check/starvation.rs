@@ -12,7 +12,7 @@ use super::{CheckBase, Deadline, Disturbance, FaultImpact};
 use crate::check::spec::{CheckSpec, Timing};
 use crate::saved::history::{Phase, micros};
 use crate::saved::record::CpuWait;
-use crate::saved::result::{CheckId, CheckResult, Latency, ReasonCode};
+use crate::saved::result::{CheckId, CheckResult, Latency, ReasonCode, Violation};
 
 /// Requests queue up behind a delay, so latency grows by this multiple of the lost share.
 const QUEUEING_FACTOR: f64 = 2.0;
@@ -34,12 +34,14 @@ pub(super) fn disturbance<'a>(
     lost: LostTime<'a>,
     reads_end_us: Option<u64>,
     latency: Option<Latency>,
+    definite: Vec<CheckId>,
 ) -> Disturbance<'a> {
     let run = Starvation {
         base,
         lost,
         reads_end_us,
         latency,
+        definite,
     };
     let explain = move |check: &CheckResult| Some(describe_overload(&run.excuse(check)?));
     Disturbance::new(ReasonCode::Starved, explain).sparing_expected()
@@ -51,6 +53,8 @@ struct Starvation<'a> {
     /// The end of the final reads, if the run went on after them.
     reads_end_us: Option<u64>,
     latency: Option<Latency>,
+    /// The checks that prompt errors alone violate.
+    definite: Vec<CheckId>,
 }
 
 impl Starvation<'_> {
@@ -66,9 +70,20 @@ impl Starvation<'_> {
             let ready_us = record.phase(Phase::Converged);
             times_us.any(|at_us| ready_us.is_some_and(|it| it < at_us) && at_us < record.end_us)
         };
+        let was_ready_in_time = || {
+            let (healed_us, ready_us) = (record.phase(Phase::Heal), record.phase(Phase::Converged));
+            let took_us = ready_us
+                .zip(healed_us)
+                .map(|(ready_us, healed_us)| ready_us.saturating_sub(healed_us));
+            let is_of_traffic =
+                |violation: &Violation| violation.at_us.is_some() && violation.at_us <= healed_us;
+            took_us.is_some_and(|took_us| took_us <= micros(limit))
+                && check.violations.iter().any(is_of_traffic)
+        };
         match spec.timing {
-            // The closing phase has deadlines of its own.
-            Timing::Readiness if is_of_closing_phase(check) => None,
+            _ if self.definite.contains(&spec.id) => None,
+            // The closing phase has deadlines of its own, and so has the recovery under load.
+            Timing::Readiness if is_of_closing_phase(check) || was_ready_in_time() => None,
             Timing::Readiness => {
                 let phases = [Phase::Converged, Phase::FinalReads];
                 self.after_healing(limit, phases.into_iter().find_map(|it| record.phase(it)))

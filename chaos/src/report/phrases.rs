@@ -36,6 +36,8 @@ pub(crate) fn facts(result: &RunResult) -> Vec<String> {
             facts.push(acknowledged(result));
         } else if result.traffic.sent > 0 {
             facts.push(count(result.traffic.acked, "successful command"));
+        } else if let Some(calls) = result.traffic.calls {
+            facts.push(count(calls.succeeded, "successful call"));
         }
         facts.push(count(result.faults.len() as u64, "fault"));
         facts.push(time(result.duration_us));
@@ -228,7 +230,18 @@ pub(crate) fn traffic(result: &RunResult) -> Vec<String> {
     if traffic.probe_acked > 0 {
         sent.push_str(&format!(" · probe writes acked {}", traffic.probe_acked));
     }
-    let mut lines = vec![sent];
+    let mut lines = Vec::from_iter((traffic.calls.is_none() || traffic.sent > 0).then_some(sent));
+    if let Some(calls) = traffic.calls {
+        lines.push(format!(
+            "calls {} · succeeded {} ({:.0}/s) · refused {} · failed {} · unanswered {}",
+            calls.succeeded + calls.refused + calls.failed + calls.unanswered,
+            calls.succeeded,
+            calls.succeeded as f64 * 1e6 / calls.period_us.max(1) as f64,
+            calls.refused,
+            calls.failed,
+            calls.unanswered
+        ));
+    }
     if let Some(latency) = &traffic.latency {
         lines.push(format!("ack latency {}", percentiles(latency)));
     }

@@ -130,7 +130,7 @@ impl Run<'_> {
 }
 
 /// After a network fault, TCP may wait as long as the fault lasted before it retransmits a stream's events.
-fn longest_backoff(plan: &Plan, healed_at: Duration) -> Duration {
+pub(crate) fn longest_backoff(plan: &Plan, healed_at: Duration) -> Duration {
     let outages = plan.faults.iter().map(|fault| match fault.spec.effect() {
         FaultEffect::Links(LinkFault::Delay {
             by_us, jitter_us, ..

@@ -44,6 +44,7 @@ use crate::under_test::{
     Backend, BackendError, ClosingStage, CommandStage, Delivery, ExecutionMode, Observation, Op,
 };
 use client_delays::ScriptProgress;
+pub(crate) use closing_stages::longest_backoff;
 use convergence::Convergence;
 use crashes::Crashes;
 use faults::{ActiveFaults, InjectionId, Job, OperatorState};

@@ -47,6 +47,8 @@ pub struct Placeholders<'a> {
     pub dir: &'a str,
     /// For a client, the server that it is assigned to.
     pub own: Option<&'a Host>,
+    /// The server to which the lists that hold it are narrowed.
+    pub only: Option<&'a Host>,
     /// Number of concurrent operations of a client: `{concurrency}`.
     pub concurrency: u32,
     /// The value of `{workload}`.
@@ -105,6 +107,14 @@ impl Placeholders<'_> {
             || !self.servers.contains(self.node)
     }
 
+    fn narrow<'h>(&self, servers: impl Iterator<Item = &'h Host>) -> Vec<&'h Host> {
+        let mut servers = Vec::from_iter(servers);
+        if let Some(only) = self.only.filter(|only| servers.contains(only)) {
+            servers.retain(|server| *server == only);
+        }
+        servers
+    }
+
     fn name_or_ip(&self, host: &Host) -> String {
         if self.uses_names {
             &host.name
@@ -141,8 +151,9 @@ impl Placeholders<'_> {
             .iter()
             .position(|server| server.name == node.name);
         let addresses = |servers: &mut dyn Iterator<Item = &Host>, port: &str| {
-            let all = servers
-                .filter(|host| self.is_known(host))
+            let all = self
+                .narrow(servers.filter(|host| self.is_known(host)))
+                .into_iter()
                 .map(|host| format!("{}:{}", self.name_or_ip(host), self.port_of(host, port)));
             all.collect::<Vec<_>>().join(",")
         };
@@ -191,7 +202,10 @@ impl Placeholders<'_> {
                     let each = each.filter(|server| {
                         !scope.members || *server == node || !self.absent.contains(&server.name)
                     });
-                    let each = each.map(|server| self.expand_at(&list.each, server, depth + 1));
+                    let each = self
+                        .narrow(each)
+                        .into_iter()
+                        .map(|server| self.expand_at(&list.each, server, depth + 1));
                     return Ok(Some(each.collect::<Result<Vec<_>, _>>()?.join(&list.join)));
                 }
                 // Without roles or shards these words are text, as they were before roles existed.

@@ -111,7 +111,7 @@ const LIVENESS_CHECKS: [CheckFn; 12] = [
     |context| {
         reports(ack_latency::check(
             context,
-            &context.latencies(),
+            ack_latency::once_each(&context.latencies()),
             context.requests(),
         ))
     },
@@ -185,7 +185,7 @@ pub fn examine<'a>(
     }
     let mut examination = Examination::new(context, result, reports);
     (examination.case.disturbances).extend(total_loss::disturbance(history));
-    examination.add_common_disturbances(context, None);
+    examination.add_common_disturbances(context, None, Vec::new());
     examination
 }
 
@@ -232,6 +232,7 @@ fn check_acked_share(context: &ChatContext) -> Option<CheckResult> {
     let acked = context.own_messages().filter(|m| m.ack.is_some()).count() as u64;
     acked_share::check(
         context,
+        context.request_noun,
         (acked, context.own_messages().count() as u64),
         || {
             let open = context.own_messages().find(|message| message.ack.is_none());

@@ -37,6 +37,7 @@ pub(super) fn evidence(context: &ChatContext, limit: Limit) -> Evidence {
             period,
             acks,
             waits,
+            is_definite: false,
         }
     };
     let own = Vec::from_iter(context.requests());

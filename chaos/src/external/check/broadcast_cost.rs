@@ -5,7 +5,7 @@ use paxosctl_judge::workloads::{self, Amount};
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::check::ack_latency::{check_limits, latency};
+use crate::check::ack_latency::{check_limits, latency, once_each};
 use crate::check::spec::Timing;
 use crate::plan::AckLatency;
 use crate::saved::result::ReasonCode::{EndedEarly, NoTraffic};
@@ -17,7 +17,13 @@ pub(super) fn check(context: &Context) -> Vec<CheckResult> {
     let times_us = measured
         .flatten()
         .map_or(Vec::new(), |stable| stable.times_us);
-    let mut checks = check_limits(context, Timing::StableLatency, wanted, "element", &times_us);
+    let mut checks = check_limits(
+        context,
+        Timing::StableLatency,
+        wanted,
+        "element",
+        once_each(&times_us),
+    );
     checks.extend(check_messages(context));
     checks
 }

@@ -12,9 +12,10 @@ use paxosctl_text::sanitize;
 
 use crate::check::{self, AckGaps, CheckBase, CheckReport, OpenRequest, starvation};
 use crate::external::history::OpHistory;
+use crate::load_calls::LoadCalls;
 use crate::plan::{Plan, probe};
 use crate::run::restores;
-use crate::saved::history::Connectivity;
+use crate::saved::history::{Connectivity, Phase};
 use crate::saved::result::{
     self, CheckId, CheckResult, InconclusiveCause, OpDamage, OperationRow, ReasonCode, Violation,
 };
@@ -37,6 +38,8 @@ pub struct Context<'a> {
     pub(crate) exported_faults_us: Option<Vec<(u64, u64)>>,
     /// The damage of each operation, once a check has found any.
     pub(super) marks: Mutex<Option<Vec<OpDamage>>>,
+    /// `None` if no call of a load was seen.
+    pub(super) load_calls: Option<LoadCalls<'a>>,
     /// The index of the probe among the history's clients.
     probe: Option<u32>,
 }
@@ -58,15 +61,23 @@ impl<'a> Context<'a> {
         if claim.allows_dirty_reads() {
             workload.allow_dirty_reads();
         }
+        let injections = history.injections();
+        let attempted = injections
+            .iter()
+            .filter(|injection| injection.was_attempted());
+        let first_fault_us = attempted.map(|injection| injection.begun_us()).min();
+        let traffic_end_us = history.phase(Phase::Heal).unwrap_or(history.end_us);
+        let log = history.circumstances.calls.as_deref();
         Context {
             history,
+            load_calls: log.and_then(|log| LoadCalls::new(log, first_fault_us, traffic_end_us)),
             workload,
             base: CheckBase {
                 circumstances: &history.circumstances,
                 record: &history.course,
                 plan,
                 faults: plan.faults.iter().map(|it| (&*it.id, it)).collect(),
-                injections: history.injections(),
+                injections,
                 failed_disks: super::fault_impact::disk_failure_spans(
                     history,
                     plan,

@@ -84,6 +84,7 @@ pub(super) fn check<'c>(context: &'c Context) -> CheckReport<'c> {
     check_roll_call(context, stopped_us, &mut findings);
     super::services::check(context, stopped_us, &mut findings);
     super::commands::check_recovery(context, &mut findings);
+    super::load_services::check(context, &mut findings);
     let members = Vec::from_iter(members(context));
     let states = findings.untimed();
     for server in members.iter().filter(|server| is_down(context, server)) {

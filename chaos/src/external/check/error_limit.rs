@@ -1,93 +1,69 @@
 //! The check `error-rate`: the plan's limit on the error rate after the last heal.
-//!
-//! The first half of the remaining traffic is left to the recovery, or `recovered_within` if that is longer.
 
 use paxosctl_judge::workloads::{Amount, Operation};
 use paxosctl_text::{count, percent, timestamp};
 
 use super::context::Context;
 use super::error_rate::is_error;
+use super::load_limits::{Sample, calls_recovery_end_us, recovery_end_us};
 use crate::check::Findings;
-use crate::saved::history::{Phase, micros};
+use crate::saved::history::Phase;
 use crate::saved::result::{CheckId, CheckResult, ReasonCode};
 
-/// The plan's operations that were invoked in one period.
-struct Sample {
-    from_us: u64,
-    operations: u64,
-    errors: u64,
-}
-
-impl Sample {
-    fn of(context: &Context, from_us: u64) -> Sample {
-        // No answer is due from a server that is removed, or has not joined.
-        let is_due = |operation: &&Operation| {
-            let server = context.history.asked.server(operation);
-            server.is_none_or(|it| !context.connectivity.is_absent(it, operation.called_us))
-        };
-        let operations = || {
-            context
-                .own_ops()
-                .filter(|it| it.called_us >= from_us)
-                .filter(is_due)
-        };
-        Sample {
-            from_us,
-            operations: operations().count() as u64,
-            errors: operations().filter(|it| is_error(it)).count() as u64,
-        }
-    }
-
-    fn after_recovery(context: &Context) -> Sample {
-        let heals_us = context.injections.iter().filter_map(|it| it.healed_us());
-        let healed_us = heals_us.max().unwrap_or(0);
-        let end_us = context.own_ops().next_back().map_or(0, |it| it.called_us);
-        let recovery_us = context.plan.expect.recovered_within.map_or(0, micros);
-        Sample::of(
-            context,
-            healed_us + recovery_us.max(end_us.saturating_sub(healed_us) / 2),
-        )
-    }
-
-    fn rate(&self) -> f64 {
-        self.errors as f64 / self.operations.max(1) as f64
-    }
-
-    fn describe(&self) -> String {
-        format!(
-            "{} of {} ({}) from {} on ended in errors, with no fault active",
-            self.errors,
-            count(self.operations, "operation"),
-            percent(self.errors, self.operations),
-            timestamp(self.from_us)
-        )
+/// The operations or calls after the recovery, and the time from which they were taken.
+pub(super) fn sample(context: &Context) -> (Sample, u64) {
+    let end_us = context
+        .own_ops()
+        .next_back()
+        .map_or(0, |last| last.called_us);
+    let from_us = recovery_end_us(context, end_us);
+    // No answer is due from a server that is removed, or has not joined.
+    let is_due = |operation: &&Operation| {
+        let server = context.history.asked.server(operation);
+        operation.called_us >= from_us
+            && server
+                .is_none_or(|server| !context.connectivity.is_absent(server, operation.called_us))
+    };
+    let operations = context.own_ops().filter(is_due);
+    let operations = Sample::of_operations(context, operations.map(|own| (own, is_error(own))));
+    let calls_us =
+        (context.load_calls.as_ref()).map_or(0, |load| calls_recovery_end_us(context, load));
+    match Sample::of_calls(context, calls_us) {
+        Some(calls) if calls.is_worse_than(&operations) => (calls, calls_us),
+        _ => (operations, from_us),
     }
 }
 
 pub(super) fn check(context: &Context) -> Option<CheckResult> {
     let limit = context.plan.expect.error_rate?;
     let mut findings = Findings::new(context, CheckId::ErrorRate);
-    let sample = Sample::after_recovery(context);
-    if sample.operations == 0 {
+    let (sample, from_us) = sample(context);
+    let evidence = format!(
+        "{} of {} ({}) from {} on ended in errors, with no fault active",
+        sample.errors,
+        count(sample.total, sample.unit),
+        percent(sample.errors, sample.total),
+        timestamp(from_us)
+    );
+    if sample.total == 0 {
         let text = format!(
             "nothing was invoked from {} on, after the last recovery",
-            timestamp(sample.from_us)
+            timestamp(from_us)
         );
         findings.undecided(ReasonCode::NoTrafficAtFault, text);
     } else if sample.rate() > limit {
         let limit = format!("{}%", (limit * 1e6).round() / 1e4);
-        findings.violate_with(Some(sample.from_us), || {
-            format!("{}; the limit is {limit}", sample.describe())
+        let first = sample.first_error.as_deref().unwrap_or_default();
+        findings.violate_with(Some(from_us), || {
+            format!("{evidence}; the limit is {limit}; the first is {first}")
         });
-        findings.extent.observe(
-            context
-                .history
-                .phase(Phase::Heal)
-                .unwrap_or(context.history.end_us),
-        );
+        let history = context.history;
+        findings
+            .extent
+            .observe(history.phase(Phase::Heal).unwrap_or(history.end_us));
         findings.set_amount(
-            Amount::new(sample.errors, "operation", "ended in errors").of(sample.operations),
+            Amount::new(sample.errors, sample.unit, "ended in errors").of(sample.total),
         );
     }
-    Some(findings.finish(sample.operations, sample.describe()))
+    Some(findings.finish(sample.total, evidence))
 }

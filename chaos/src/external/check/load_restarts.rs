@@ -8,7 +8,7 @@ use super::commands::{last_error, summary};
 use super::context::Context;
 use super::resets;
 use crate::check::Findings;
-use crate::saved::record::{CommandTally, ControlResult, LoadRestarts};
+use crate::saved::record::{CommandTally, ControlResult, LoadRestarts, LostService};
 use crate::saved::result::{CheckId, CheckResult, ReasonCode};
 
 pub(super) const ADVICE: &str = "keep the load and the checks repeatable: let the load append to its files as it goes, use new keys in each instance, and reset nothing when it starts (`pgbench -n`)";
@@ -19,6 +19,11 @@ fn restarts<'a>(context: &'a Context) -> Option<&'a LoadRestarts> {
 
 pub(super) fn control(context: &Context, tally: &CommandTally) -> Option<ControlResult> {
     restarts(context)?.controls.get(&tally.name).copied()
+}
+
+/// `None` if no restart may explain the loss.
+pub(super) fn service_control(context: &Context, lost: &LostService) -> Option<ControlResult> {
+    restarts(context)?.services.get(&lost.subject()).copied()
 }
 
 /// Whether the command fails after the restart even without faults.
@@ -69,7 +74,7 @@ pub(super) fn check(context: &Context, tally: &CommandTally) -> Option<CheckResu
 pub(super) fn advice(context: &Context, tally: &CommandTally) -> String {
     match (restarts(context), control(context, tally)) {
         (None, _) => String::new(),
-        (_, Some(ControlResult::Passed)) => ", which it does not after the same restart without faults, so the system may not have recovered; a long load's exit code is no violation: add a short load command, which `settled` judges".to_owned(),
+        (_, Some(ControlResult::Passed)) => ", which it does not after the same restart without faults, so the system may not have recovered; its calls showed no failure, and its exit code is no violation without `violates`".to_owned(),
         _ => format!("; if its restart is the cause, {ADVICE}"),
     }
 }

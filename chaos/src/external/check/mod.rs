@@ -26,7 +26,10 @@ mod ignored_keys;
 mod imported;
 mod joins;
 mod load_exits;
+mod load_limits;
+mod load_outages;
 mod load_restarts;
+mod load_services;
 mod loss;
 mod omitted_faults;
 mod outage_scopes;
@@ -116,7 +119,11 @@ pub fn examine<'a>(context: &'a Context) -> Examination<'a> {
         .case
         .disturbances
         .extend(disturbances(context).chain(storage_disturbance));
-    examination.add_common_disturbances(context, final_reads_end_us(context));
+    examination.add_common_disturbances(
+        context,
+        final_reads_end_us(context),
+        definite_limits(context),
+    );
     examination
 }
 
@@ -194,6 +201,8 @@ fn notes(
     }
     notes.extend(first_limit.and_then(|evidence| outages::unprobed_note(context, evidence)));
     notes.extend(convergence::untested_writes_note(context));
+    notes.extend(load_services::notes(context));
+    notes.extend(load_limits::refusals_note(context));
     notes.extend(joins::notes(context));
     notes.extend(services::stuck_clients_note(context));
     if commands::are_operations_complete(context) && reports.iter().all(|report| report.passes()) {
@@ -354,7 +363,11 @@ fn liveness_checks<'a>(context: &'a Context, limits: &[(Limit, Evidence)]) -> Ve
     let requests = context
         .service_ops()
         .map(|(_, op)| context.history.open_request(op, op.returned_us));
-    let latencies = ack_latency::check(context, &context.latencies(), requests);
+    let latencies = ack_latency::check(
+        context,
+        load_limits::latencies(context).iter().copied(),
+        requests,
+    );
     let mut reports = vec![convergence::check(context)];
     reports.extend(digests::check(context));
     reports.extend(expected_read::check(context).map(CheckReport::from));
@@ -378,12 +391,25 @@ fn liveness_checks<'a>(context: &'a Context, limits: &[(Limit, Evidence)]) -> Ve
 }
 
 fn check_acked_share(context: &Context) -> Option<CheckResult> {
-    let acked_count = context.service_ops().filter(|(_, op)| op.is_ok()).count();
-    let share = (acked_count as u64, context.service_ops().count() as u64);
-    acked_share::check(context, share, || {
-        let mut open = context.service_ops().filter(|(_, op)| !op.is_ok());
-        open.next().map(|(_, op)| context.workload.describe_op(op))
-    })
+    context.plan.expect.acked?;
+    let sample = load_limits::acked_sample(context);
+    let share = (sample.total - sample.errors, sample.total);
+    acked_share::check(context, sample.unit, share, || sample.first_error)
+}
+
+/// The limits that the prompt errors alone exceed, so that no overload excuses them.
+fn definite_limits(context: &Context) -> Vec<CheckId> {
+    let (expect, mut checks) = (&context.plan.expect, Vec::new());
+    if (expect.acked)
+        .is_some_and(|share| 1.0 - load_limits::acked_sample(context).prompt_rate() < share)
+    {
+        checks.push(CheckId::Acked);
+    }
+    if (expect.error_rate).is_some_and(|limit| error_limit::sample(context).0.prompt_rate() > limit)
+    {
+        checks.push(CheckId::ErrorRate);
+    }
+    checks
 }
 
 /// Checks that no request is acknowledged while a selected fault is active (`expect: no_ack_during`, P4).

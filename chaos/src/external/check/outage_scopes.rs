@@ -8,11 +8,12 @@ use paxosctl_text::sanitize;
 
 use super::context::{Context, is_failed_cas};
 use super::error_rate::{self, MAX_CHARS};
-use super::routes::{Routes, sessions};
+use super::routes::{Routes, required_until_us, sessions};
 use super::write_stall::is_write;
-use super::{idle_keys, services};
+use super::{idle_keys, load_outages, services};
 use crate::check::Gap;
 use crate::check::outages::{Evidence, Limit, Sampling, Scope, Wait, join};
+use crate::plan::TrafficAction;
 use crate::saved::history::Phase;
 use crate::workload::interner::ValueId;
 use crate::workload::{ModelExt, SessionState};
@@ -28,8 +29,6 @@ struct Collector<'a> {
     has_writes: bool,
     /// The time from which a refusal is an answer, even that of a write.
     refusable_from_us: u64,
-    /// For each load command, the time that an execution may take without waiting for the system.
-    usual_us: BTreeMap<ValueId, u64>,
 }
 
 /// `exempt` holds further spans in which no server is required, sorted by their start.
@@ -55,19 +54,18 @@ pub(super) fn evidence(context: &Context, limit: Limit, exempt: &[(u64, u64)]) -
         },
         has_writes: operations.iter().any(|it| stores(context, it)),
         refusable_from_us: refusable_from_us(context, limit, &operations).unwrap_or(u64::MAX),
-        usual_us: usual_durations(&operations),
         operations,
     };
-    let mut scopes = vec![collector.system()];
-    scopes.extend(collector.clients());
-    if context.is_sharded() || context.plan.workload.spec().runs_commands {
-        scopes.extend(collector.keys());
-    }
-    if !context.plan.expect.omits(limit.check()) {
-        scopes.extend(collector.idle_keys());
-    }
-    if limit.is_for_recoveries {
-        scopes.extend(collector.stuck_clients());
+    let runs_commands = context.plan.workload.spec().runs_commands;
+    let mut scopes = if runs_commands {
+        Vec::new()
+    } else {
+        collector.scopes()
+    };
+    let load = first_load(context).filter(|_| runs_commands || context.load_calls.is_some());
+    if runs_commands || load.is_some() {
+        let exemptions = collector.routes.of_client(load.unwrap_or_default(), None);
+        scopes.extend(load_outages::scopes(context, limit, &exemptions));
     }
     let mut is_observer = vec![false; history.asked.clients.len()];
     let is_probed = scopes[0].sampling == Sampling::Continuous;
@@ -84,8 +82,10 @@ pub(super) fn evidence(context: &Context, limit: Limit, exempt: &[(u64, u64)]) -
         .iter()
         .zip(is_observer)
         .filter(|it| it.1);
+    let observers = observers.map(|(client, _)| client.as_str());
     let windows = observers
-        .flat_map(|(client, _)| Gap::ALWAYS.without(&collector.routes.outside_windows(client)));
+        .chain(load.filter(|_| runs_commands))
+        .flat_map(|client| Gap::ALWAYS.without(&collector.routes.outside_windows(client)));
     let mut windows = Vec::from_iter(windows.map(|it| (it.from_us, it.to_us)));
     windows.sort_unstable();
     let exempt = join(exempt.iter().copied(), 0);
@@ -97,14 +97,16 @@ pub(super) fn evidence(context: &Context, limit: Limit, exempt: &[(u64, u64)]) -
     }
 }
 
-/// Twice the duration of each command's fastest success. A script may take seconds by nature.
-fn usual_durations(operations: &[&Operation]) -> BTreeMap<ValueId, u64> {
-    let mut usual_us = BTreeMap::new();
-    for run in (operations.iter()).filter(|op| op.function == OpKind::Run && op.is_ok()) {
-        let shortest_us = usual_us.entry(run.key).or_insert(u64::MAX);
-        *shortest_us = (2 * (run.returned_us - run.called_us)).min(*shortest_us);
-    }
-    usual_us
+/// The name by which faults know the sandbox of the commands.
+fn first_load<'a>(context: &'a Context) -> Option<&'a str> {
+    context
+        .plan
+        .traffic
+        .iter()
+        .find_map(|entry| match &entry.what {
+            TrafficAction::Load { name, .. } => Some(name.as_str()),
+            _ => None,
+        })
 }
 
 /// A lock may stay taken for good, so the refusals after the last recovery are no failure to recover.
@@ -130,6 +132,21 @@ pub(super) fn stores(context: &Context, operation: &Operation) -> bool {
 }
 
 impl Collector<'_> {
+    fn scopes(&self) -> Vec<Scope> {
+        let mut scopes = vec![self.system()];
+        scopes.extend(self.clients());
+        if self.context.is_sharded() {
+            scopes.extend(self.keys());
+        }
+        if !self.context.plan.expect.omits(self.limit.check()) {
+            scopes.extend(self.idle_keys());
+        }
+        if self.limit.is_for_recoveries {
+            scopes.extend(self.stuck_clients());
+        }
+        scopes
+    }
+
     fn is_measured(&self, operation: &Operation) -> bool {
         !self.has_writes || stores(self.context, operation)
     }
@@ -140,9 +157,7 @@ impl Collector<'_> {
 
     /// Whether an operation failed or waited. A refusal is an answer, except that of a write: a system that aborts them all is not serving.
     fn is_symptom(&self, operation: &Operation) -> bool {
-        let usual_us = self.usual_us.get(&operation.key).copied().unwrap_or(0);
-        let is_slow =
-            self.end_us(operation) > operation.called_us + self.limit.resolution_us.max(usual_us);
+        let is_slow = self.end_us(operation) > operation.called_us + self.limit.resolution_us;
         match operation.function {
             // A healthy system may hold these until something arrives.
             OpKind::Dequeue | OpKind::Poll if operation.is_ok() => false,
@@ -214,6 +229,7 @@ impl Collector<'_> {
             period: self.period,
             acks,
             waits,
+            is_definite: false,
         }
     }
 
@@ -333,7 +349,7 @@ impl Collector<'_> {
     }
 
     /// In a sharded system, the acknowledgements of one shard hide the outage of another. Each key is a scope for its writes, and another
-    /// for its reads if the probe reads it. The key of a load command is its name.
+    /// for its reads if the probe reads it.
     fn keys(&self) -> Vec<Scope> {
         let (context, values) = (self.context, &self.context.history.asked.values);
         let mut by_key: BTreeMap<(ValueId, bool), Vec<&Operation>> = BTreeMap::new();
@@ -371,10 +387,10 @@ impl Collector<'_> {
                     None => return None,
                 };
                 let key = sanitize(&values.display_plain(key, MAX_CHARS));
-                let subject = match (context.plan.workload.spec().runs_commands, is_write) {
-                    (true, _) => format!("the load command {key} did not succeed"),
-                    (_, true) => format!("no write to the key {key} was acknowledged"),
-                    (_, false) => format!("no read of the key {key} was acknowledged"),
+                let subject = if is_write {
+                    format!("no write to the key {key} was acknowledged")
+                } else {
+                    format!("no read of the key {key} was acknowledged")
                 };
                 let mut scope = self.scope(subject, sampling, operations.iter().copied(), waits);
                 scope.period.to_us = last_probe.map_or(scope.period.to_us, |it| self.end_us(it));
@@ -437,11 +453,4 @@ impl Collector<'_> {
         });
         scopes.collect()
     }
-}
-
-/// The end of the first part of a wait that no exemption covers, if that part begins with the wait.
-fn required_until_us(wait: Gap, exemptions: &[(u64, u64)]) -> Option<u64> {
-    let next = exemptions.get(exemptions.partition_point(|it| it.1 <= wait.from_us));
-    let exempt_us = next.map_or(u64::MAX, |it| it.0);
-    (exempt_us > wait.from_us).then_some(exempt_us.min(wait.to_us))
 }

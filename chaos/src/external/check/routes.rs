@@ -7,6 +7,7 @@ use std::rc::Rc;
 use paxosctl_judge::workloads::Operation;
 
 use super::Context;
+use crate::check::Gap;
 use crate::check::outages::join;
 use crate::plan::TrafficAction;
 use crate::schedule::assigned_server;
@@ -55,15 +56,16 @@ impl<'a> Routes<'a> {
         let history = &self.context.history.asked;
         let client = history.client_index(operation);
         let mut known = self.by_client_and_server.borrow_mut();
-        let compute =
-            || Rc::new(self.compute(&history.clients[client as usize], history.server(operation)));
+        let compute = || {
+            Rc::new(self.of_client(&history.clients[client as usize], history.server(operation)))
+        };
         known
             .entry((client, operation.server))
             .or_insert_with(compute)
             .clone()
     }
 
-    fn compute(&self, client: &str, server: Option<&str>) -> Exemptions {
+    pub fn of_client(&self, client: &str, server: Option<&str>) -> Exemptions {
         let all = &self.context.history.header.servers;
         let servers = match (
             &self.route,
@@ -119,4 +121,11 @@ pub(super) fn sessions(context: &Context, client: &str) -> usize {
         _ => None,
     });
     load.unwrap_or(1)
+}
+
+/// The end of the first part of a wait that no exemption covers, if that part begins with the wait.
+pub(super) fn required_until_us(wait: Gap, exemptions: &[(u64, u64)]) -> Option<u64> {
+    let next = exemptions.get(exemptions.partition_point(|it| it.1 <= wait.from_us));
+    let exempt_us = next.map_or(u64::MAX, |it| it.0);
+    (exempt_us > wait.from_us).then_some(exempt_us.min(wait.to_us))
 }

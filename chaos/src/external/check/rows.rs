@@ -9,7 +9,8 @@ use paxosctl_text::sanitize;
 
 use super::broadcast_cost::stable;
 use super::context::Context;
-use crate::check::ack_latency::latency;
+use super::load_limits;
+use crate::check::ack_latency::weighted_latency;
 use crate::name::server_of;
 use crate::saved::history::ProcessState;
 use crate::saved::result::{
@@ -93,12 +94,13 @@ pub(super) fn leader_keys(context: &Context, groups: &[GroupRow]) -> BTreeMap<St
 
 /// The whole run's traffic, without the final reads.
 pub(super) fn traffic(context: &Context) -> TrafficSummary {
-    let sorted = context.latencies();
+    let sorted = load_limits::latencies(context);
     let gap = context.gaps.longest;
     let may_be_stale = context.plan.workload.spec().checks.has_stable_latency
         && !context.workload.is_linearizable();
     let mut traffic = TrafficSummary {
-        latency: latency(&sorted),
+        latency: weighted_latency(sorted.iter().copied()),
+        calls: load_limits::totals(context),
         longest_gap_us: gap.map(|gap| gap.length_us()),
         longest_gap_at_us: gap.map(|gap| gap.from_us),
         stable: may_be_stale.then(|| stable(context)).flatten(),

@@ -466,6 +466,7 @@ fn servers_may_listen_on_different_ports() {
         ip: format!("10.0.0.{number}"),
     });
     let placeholders = Placeholders {
+        only: None,
         absent: &[],
         newcomers: &[],
         uses_names: false,

@@ -12,7 +12,6 @@ use crate::plan::node_names::NodeNames;
 use crate::plan::raw::{KeyMap, RawEntry};
 use crate::plan::reader::Reader;
 use crate::plan::{AckLatency, Expect, Fault, Growth, Resource};
-use crate::system::CommandRole;
 use crate::units::{boolean, bytes, share};
 use crate::workload::ModelExt;
 
@@ -79,15 +78,6 @@ pub(super) fn read_expect(
         let message = "only sets have a `stable_latency`";
         reader.error(entry.key.span, message, help);
     }
-    if has_only_long_loads(choice) {
-        // A search repeats its runs with `recovered_within`, whatever their load.
-        let limits = ["unavailable", "ack_latency"];
-        for entry in limits.into_iter().filter_map(|key| key_map.get(key)) {
-            let help = "add a short load command, whose executions are measured";
-            let message = "a long load command gives no latencies and no outages";
-            reader.error(entry.key.span, message, help);
-        }
-    }
     // Expected anomalies imply that the isolation check is violated.
     let isolation = CheckId::Isolation.name();
     if !expect.anomalies.is_empty() && !expect.violated.iter().any(|name| name == isolation) {
@@ -97,13 +87,6 @@ pub(super) fn read_expect(
         may_violate(reader, entry, &mut expect.violated, choice);
     }
     expect
-}
-
-fn has_only_long_loads(choice: &SystemChoice) -> bool {
-    let description = choice.description();
-    let named = description.map_or(&[][..], |own| &own.commands.named);
-    let has = |role| named.iter().any(|command| command.role == role);
-    choice.workload.spec().runs_commands && has(CommandRole::LongLoad) && !has(CommandRole::Load)
 }
 
 /// Adds the optional violations as alternatives to a required one: `[a, a or b]` requires `a` and allows `b`.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::LoadRestarts;
+use super::{LoadRestarts, LoadServices};
 use crate::system::CommandRole;
 
 /// One execution of a command that did not succeed. Of those that repeat, only the first few are recorded.
@@ -56,6 +56,9 @@ pub struct CommandSummary {
     pub restarts: Option<LoadRestarts>,
     /// The period in which the load had to succeed again, if the plan left the system able to work.
     pub recovery_us: Option<(u64, u64)>,
+    /// `None` if the closing phase did not examine the load's calls.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub services: Option<LoadServices>,
     /// The injections that fell into a period without faults, which a command had requested: the fault's id, and the firing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub skipped_injections: Vec<(String, u32)>,

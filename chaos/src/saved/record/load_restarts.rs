@@ -26,6 +26,9 @@ pub struct LoadRestarts {
     pub overwritten: BTreeMap<String, String>,
     /// The commands whose failure a restart may explain, each with its result in the control.
     pub controls: BTreeMap<String, ControlResult>,
+    /// The same for the lost services that only restarted instances saw fail, by their subjects.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub services: BTreeMap<String, ControlResult>,
 }
 
 /// One execution of a long load.
@@ -62,14 +65,14 @@ pub enum ControlResult {
 
 impl LoadRestarts {
     pub fn needs_control(&self) -> bool {
-        let mut results = self.controls.values();
+        let mut results = self.controls.values().chain(self.services.values());
         results.any(|result| *result == ControlResult::Undecided)
     }
 
     /// Whether a control must go on after its first round of checks.
     pub fn needs_second_round(&self) -> bool {
         let mut later = self.deferred.iter().chain(&self.passed_first_round);
-        later.any(|name| self.controls.contains_key(name))
+        later.any(|name| self.controls.contains_key(name)) || !self.services.is_empty()
     }
 }
 
@@ -88,6 +91,19 @@ impl CommandSummary {
             (own.name.clone(), control_result(own, other, has_passed))
         }));
         if let Some(restarts) = &mut self.restarts {
+            for lost in self.services.iter().flat_map(|services| &services.lost) {
+                let result = match &control.services {
+                    Some(other) if other.lost.iter().any(|own| own.overlaps(lost)) => {
+                        ControlResult::Failed
+                    }
+                    Some(_) => ControlResult::Passed,
+                    None => ControlResult::Undecided,
+                };
+                restarts
+                    .services
+                    .entry(lost.subject())
+                    .and_modify(|own| *own = result);
+            }
             for (name, result) in results {
                 restarts
                     .controls

@@ -82,6 +82,14 @@ impl ErrorCount {
         self.errors as f64 / self.operations.max(1) as f64
     }
 
+    /// The count with one more error and one more success (Laplace's rule), since a slow load has only a few operations.
+    pub fn smoothed(self) -> ErrorCount {
+        ErrorCount {
+            operations: self.operations + 2,
+            errors: self.errors + 1,
+        }
+    }
+
     pub fn exceeds(self, earlier: ErrorCount) -> bool {
         self.rate() >= earlier.rate() + ErrorCount::MAX_RISE
     }

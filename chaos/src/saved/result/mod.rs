@@ -48,5 +48,7 @@ pub use shortfall::Shortfall;
 pub use signature::FailureSignature;
 pub use simulation::{Replay, Simulation, SimulationGap, Throttling};
 pub use stack::{SourceLocation, Stack};
-pub use traffic::{ClientRow, ErrorRow, Latency, MessageCounts, Stable, TrafficSummary};
+pub use traffic::{
+    CallTotals, ClientRow, ErrorRow, Latency, MessageCounts, Stable, TrafficSummary,
+};
 pub use violation::ViolationKind;

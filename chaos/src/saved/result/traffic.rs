@@ -41,6 +41,21 @@ pub struct TrafficSummary {
     /// Whether the operations are executions of the description's short load commands. Long ones are not counted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub counts_commands: bool,
+    /// The load's calls, if it has a long command. Without a short command, `latency` is theirs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub calls: Option<CallTotals>,
+}
+
+/// Calls by their outcome.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct CallTotals {
+    pub succeeded: u64,
+    pub refused: u64,
+    pub failed: u64,
+    pub unanswered: u64,
+    /// The time from the first call to the last.
+    pub period_us: u64,
 }
 
 /// Messages that were sent, including lost ones and excluding those that initialize the nodes.

@@ -159,6 +159,7 @@ impl Client {
         let serves = Some(process as u32)
             .filter(|session| self.process_per_session && *session < self.wanted);
         let share = ProcessShare {
+            only_server: None,
             process: process as u32,
             concurrency: match serves {
                 Some(_) => 1,
@@ -404,6 +405,7 @@ impl Client {
             None => map.own_server_name(
                 &self.name,
                 ProcessShare {
+                    only_server: None,
                     process: session,
                     concurrency: 1,
                 },

@@ -52,6 +52,8 @@ pub(super) struct Attempt {
     pub seconds: Option<u64>,
     /// In a control, the instance of a long load that it repeats.
     pub replayed: Option<LoadInstance>,
+    /// The index of the only server in its lists of addresses.
+    pub narrowed: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -231,6 +233,7 @@ impl Commands {
             .unwrap_or(self.seconds_left(journal))
             .to_string();
         let share = ProcessShare {
+            only_server: attempt.narrowed,
             process: attempt.turn.map_or(0, |turn| turn.session),
             concurrency: self.loads.first().map_or(1, |load| load.session_count()),
         };
@@ -376,6 +379,13 @@ impl Commands {
             let status = failure.as_ref().map_or("exit 0", |failure| &failure.status);
             let last_line = format!("paxosctl: {} ended: {status}", entry.command.name);
             transcript.finish(failure.is_some(), &last_line);
+        }
+        if let Some(server) = attempt.narrowed {
+            if attempt.turn.is_some() {
+                // Only its calls count, since that server need not serve, as a follower need not.
+                return;
+            }
+            self.services.note_execution(server);
         }
         if *entry.role() == CommandRole::Load && !is_stopped {
             let error = failure.as_ref().map(CommandFailure::summary);

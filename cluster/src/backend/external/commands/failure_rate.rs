@@ -47,13 +47,8 @@ impl FailureRate {
         }
     }
 
-    /// The earlier executions with one more failure and one more success (Laplace's rule), since a slow command has only a few.
     fn baseline(&self) -> ErrorCount {
-        let earlier = self.errors.earlier(&|_| true);
-        ErrorCount {
-            operations: earlier.operations + 2,
-            errors: earlier.errors + 1,
-        }
+        self.errors.earlier(&|_| true).smoothed()
     }
 
     pub fn is_sampled(&self) -> bool {

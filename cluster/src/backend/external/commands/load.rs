@@ -70,7 +70,7 @@ impl PacedLoad {
     }
 
     /// Lets the load go on at its own pace after the recovery, or ends it again.
-    pub fn set_resumed(&mut self, goes_on: bool, now: Duration) {
+    fn set_resumed(&mut self, goes_on: bool, now: Duration) {
         if goes_on && !self.is_resumed {
             let lasts = NO_TIMEOUT;
             self.pacer = Pacer::new(
@@ -221,6 +221,7 @@ impl Commands {
             let Some(entry) = self.choose_command(index, now, nodes) else {
                 return;
             };
+            let narrowed = self.choose_server(index, entry, nodes, journal);
             let load = &mut self.loads[index];
             let state = &mut load.sessions[session as usize];
             (state.is_due, state.is_busy) = (false, true);
@@ -232,10 +233,48 @@ impl Commands {
                     load: index,
                     session,
                 }),
-                operation: self.invoke_command(entry, index, process, journal),
+                operation: match narrowed {
+                    Some(_) => None,
+                    None => self.invoke_command(entry, index, process, journal),
+                },
+                narrowed,
                 ..Attempt::default()
             };
             self.launch(entry, attempt, nodes, journal);
+        }
+    }
+
+    /// The server to which a turn is narrowed, if any.
+    fn choose_server(
+        &mut self,
+        load: usize,
+        entry: usize,
+        nodes: &Nodes,
+        journal: &Journal,
+    ) -> Option<usize> {
+        if self.loads[load].is_resumed {
+            return self.services.next_for_short_load();
+        } else if self.first_fault.is_some() || *self.entries[entry].role() != CommandRole::Load {
+            return None;
+        }
+        let short = self
+            .entries
+            .iter()
+            .filter(|own| *own.role() == CommandRole::Load);
+        let executions = short.map(|own| own.tally.successes).sum();
+        self.services.next_of_roll_call(executions, nodes, journal)
+    }
+
+    /// Lets the last load go on after the recovery, or ends it again.
+    pub(super) fn resume_load(&mut self, goes_on: bool) {
+        let now = monotonic();
+        let Some(load) = self.loads.last_mut() else {
+            return;
+        };
+        let ends = !goes_on && !load.is_done;
+        load.set_resumed(goes_on, now);
+        if ends {
+            self.limit_drivers(now);
         }
     }
 
@@ -245,6 +284,11 @@ impl Commands {
             let name = self.loads[index].name.clone();
             journal.push(Observation::LoadDone { name });
         }
+        self.limit_drivers(now);
+    }
+
+    /// Gives the drivers a short time to end, if no command needs their results.
+    fn limit_drivers(&mut self, now: Duration) {
         let has = |role| !self.select(|own| *own == role).is_empty();
         let needs_results = has(CommandRole::Finally) || has(CommandRole::SingletonDriver);
         if self.has_load_ended() && has(CommandRole::Eventually) && !needs_results {

@@ -1,8 +1,8 @@
 //! Runs a description's own commands: the setup, the load and the checks, or an Antithesis test template.
 //!
 //! Every command is an [`Entry`], and every execution is begun and ended in `execution`. `load` decides what runs during
-//! the faults, `stages` what runs before and after them, `checks` runs the final checks, and `restarts` decides when a long load
-//! runs again. docs/commands.md gives the rules.
+//! the faults, `stages` what runs before and after them, `checks` runs the final checks, `services` follows what the load's calls
+//! reached, and `restarts` decides when a long load runs again. docs/commands.md gives the rules.
 
 mod checks;
 mod execution;
@@ -14,6 +14,7 @@ mod outcome;
 mod overwrites;
 mod quiet_requests;
 mod restarts;
+mod services;
 mod stages;
 mod templates;
 mod test_fault;
@@ -25,7 +26,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use paxosctl_engine::plan::{Plan, TrafficAction};
+use paxosctl_engine::plan::{Plan, TrafficAction, probe};
 use paxosctl_engine::saved::record::{CommandSummary, CommandTally};
 use paxosctl_engine::schedule;
 use paxosctl_engine::system::{CommandRole, TestCommand};
@@ -49,6 +50,7 @@ use hosts::Place;
 use load::{Answers, PacedLoad};
 use quiet_requests::QuietRequests;
 use restarts::Restarts;
+use services::{FaultTimes, Services};
 
 #[derive(Debug, Default)]
 pub(super) struct Commands {
@@ -69,6 +71,10 @@ pub(super) struct Commands {
     stage: Option<(CommandStage, Duration)>,
     /// The monotonic time of the latest injection, heal or readiness of a restarted server.
     last_fault: Duration,
+    first_fault: Option<Duration>,
+    /// Whether the plan's verdict needs the services of the load.
+    has_closing_phase: bool,
+    services: Services,
     /// The serial driver that waits for the others to end, and the monotonic time before which no other is chosen.
     next_serial: Option<usize>,
     serial_due: Duration,
@@ -124,6 +130,14 @@ impl Commands {
 
     pub fn note_fault(&mut self, now: Duration) {
         self.last_fault = now;
+        self.first_fault.get_or_insert(now);
+    }
+
+    fn fault_times(&self) -> FaultTimes {
+        FaultTimes {
+            first: self.first_fault,
+            last: self.last_fault,
+        }
     }
 
     /// `None` if the run executed no command but the setup.
@@ -190,6 +204,15 @@ impl Commands {
         self.records_operations = plan.workload.spec().runs_commands;
         self.planned_end = schedule::timeline(plan).ends_at;
         self.observe_load_hosts(nodes);
+        self.has_closing_phase = probe::has_closing_phase(plan);
+        let loads = self
+            .entries
+            .iter()
+            .filter(|entry| entry.role().is_load() || entry.role().is_driver());
+        self.services = Services::new(
+            loads.map(|entry| (&entry.command, &*entry.place.host)),
+            nodes,
+        );
         if self.select(|role| *role == CommandRole::Setup).is_empty() {
             self.check_programs(nodes)?;
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::record::{
-    ControlResult, FailureKind, LoadEnding, LoadInstance, LoadRestarts,
+    CommandFailure, ControlResult, FailureKind, LoadEnding, LoadInstance, LoadRestarts,
 };
 use paxosctl_engine::system::CommandRole;
 use paxosctl_hosts::internal::ROOTFS;
@@ -35,6 +35,8 @@ pub(super) struct Restarts {
     first_us: Option<u64>,
     /// The long loads that are restarted between the two rounds of checks.
     deferred: Vec<usize>,
+    /// Whether the services need more calls of the long loads, even of those that have run to their end.
+    is_demanded: bool,
     /// The files before that restart, and whether it has added any.
     earlier_files: BTreeSet<FileId>,
     has_added_files: bool,
@@ -98,7 +100,16 @@ impl Commands {
         let has_served = entry.tally.has_final_success
             && (self.answers.last > Some(self.last_fault) || !self.summary.is_traffic_observed);
         let is_early = !self.restarts.is_past_last_injection && self.may_end_early(index);
-        !entry.is_done && (is_early || !has_served)
+        (!entry.is_done && (is_early || !has_served)) || self.is_demanded(index)
+    }
+
+    pub(super) fn demand_long_loads(&mut self, is_demanded: bool) {
+        self.restarts.is_demanded = is_demanded;
+    }
+
+    fn is_demanded(&self, index: usize) -> bool {
+        let failure = self.entries[index].tally.last_failure.as_ref();
+        self.restarts.is_demanded && !failure.is_some_and(CommandFailure::is_decisive)
     }
 
     /// Whether a long load that is not running is to start in the current stage. One that has only failed at its start has left nothing
@@ -154,9 +165,15 @@ impl Commands {
         }
         let replay = self.restarts.replay.as_mut();
         let replayed = replay.and_then(|replay| replay.get_mut(&index)?.pop_front());
+        let is_deferred = !self.restarts.record.deferred.is_empty();
         let attempt = Attempt {
             seconds: replayed.as_ref().map(|instance| instance.seconds),
             replayed,
+            narrowed: if is_deferred {
+                self.services.next_for_long_load()
+            } else {
+                None
+            },
             ..Attempt::default()
         };
         self.launch(index, attempt, nodes, journal);
@@ -256,9 +273,10 @@ impl Commands {
         if self.restarts.replay.is_none() {
             let mut loads = self.select(|role| *role == CommandRole::LongLoad);
             loads.retain(|&index| {
-                self.is_idle(index, nodes)
-                    && self.is_unfinished(index)
-                    && !self.may_start_long_load(index)
+                self.is_demanded(index)
+                    || (self.is_idle(index, nodes)
+                        && self.is_unfinished(index)
+                        && !self.may_start_long_load(index))
             });
             self.restarts.deferred = loads;
         }
@@ -340,7 +358,7 @@ impl Commands {
 
     /// `None` if no load was restarted.
     pub(super) fn restart_record(&self) -> Option<LoadRestarts> {
-        self.restarts.first_us?;
+        let first_us = self.restarts.first_us?;
         // A run without faults is its own control.
         let result = if self.last_fault.is_zero() {
             ControlResult::Failed
@@ -349,7 +367,14 @@ impl Commands {
         };
         let entries = self.entries.iter().enumerate();
         let doubted = entries.filter(|(index, entry)| self.is_in_doubt(*index, entry));
+        let lost = self
+            .summary
+            .services
+            .iter()
+            .flat_map(|services| &services.lost);
+        let unconfirmed = lost.filter(|lost| lost.first_error_us >= first_us);
         Some(LoadRestarts {
+            services: unconfirmed.map(|lost| (lost.subject(), result)).collect(),
             controls: doubted
                 .map(|(_, entry)| (entry.tally.name.clone(), result))
                 .collect(),

@@ -11,6 +11,7 @@ use paxosctl_text::sanitize;
 use super::Commands;
 use super::execution::{Attempt, STEADY_TIME};
 use super::load::{FAILURE_DELAY, GRACE};
+use super::services::Services;
 use crate::backend::external::faults::Faults;
 use crate::backend::external::journal::Journal;
 use crate::backend::external::nodes::Nodes;
@@ -20,6 +21,7 @@ use crate::clock::monotonic;
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// The time that a long load has to end after SIGINT, and to write its results.
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(5);
+const AWAITED_CALLS: &str = "the calls of the load to succeed";
 
 impl Commands {
     /// The setup commands in their order, each with its index and its name.
@@ -65,7 +67,7 @@ impl Commands {
             CommandStage::Checks | CommandStage::SecondChecks => {
                 self.advance_checks(since, is_late, nodes, journal)
             }
-            CommandStage::Restart => self.await_restarted_loads(since, is_late),
+            CommandStage::Restart => self.await_restarted_loads(since, is_late, nodes, journal),
         };
         self.note_disk_faults(faults);
         awaited
@@ -140,14 +142,36 @@ impl Commands {
         let sampled =
             entries.find(|own| own.tally.has_final_success && own.failure_rate.is_sampled());
         let sampled = if is_able && !is_late { sampled } else { None };
-        if let Some(load) = self.loads.last_mut() {
-            load.set_resumed(sampled.is_some(), monotonic());
-        }
-        if let Some(entry) = sampled {
-            return Some(format!(
+        let sampled = sampled.map(|entry| {
+            format!(
                 "the failures of the load command {} to end",
                 entry.tally.name
-            ));
+            )
+        });
+        let is_examined = is_able && self.has_closing_phase;
+        let is_repeated = |role: &CommandRole| {
+            matches!(
+                role,
+                CommandRole::Load | CommandRole::ParallelDriver | CommandRole::SerialDriver
+            )
+        };
+        let can_resume = !self.select(is_repeated).is_empty();
+        let is_calling = self.is_running(|role| {
+            matches!(role, CommandRole::LongLoad | CommandRole::SingletonDriver)
+        });
+        let awaits_services = is_examined
+            && self.survey(nodes, journal, |services| {
+                !is_late
+                    && ((can_resume && services.awaits_short_load())
+                        || (is_calling && services.awaits_calls()))
+            });
+        self.resume_load(sampled.is_some() || (awaits_services && can_resume));
+        if sampled.is_some() || awaits_services {
+            return sampled.or(Some(AWAITED_CALLS.to_owned()));
+        }
+        if is_examined {
+            self.summary.services = Some(self.services.conclude(is_late, journal));
+            self.demand_long_loads(self.services.needs_long_load(is_late, journal));
         }
         if is_able {
             let from_us = micros(since.saturating_sub(journal.origin()));
@@ -163,13 +187,77 @@ impl Commands {
         None
     }
 
-    fn await_restarted_loads(&self, since: Duration, is_late: bool) -> Option<String> {
-        let mut loads = self
-            .select(|role| *role == CommandRole::LongLoad)
-            .into_iter();
-        let index = loads.find(|&index| !is_late && self.awaits_answer(index, since))?;
-        let name = &self.entries[index].command.name;
-        Some(format!("the restarted load command {name} to succeed"))
+    /// Whether the services are still `awaited`. The answer is no only after a survey of the latest calls.
+    fn survey(
+        &mut self,
+        nodes: &Nodes,
+        journal: &Journal,
+        awaited: impl Fn(&Services) -> bool,
+    ) -> bool {
+        let faults = self.fault_times();
+        [false, true].into_iter().any(|is_final| {
+            self.services.update(faults, is_final, nodes, journal);
+            awaited(&self.services)
+        })
+    }
+
+    fn await_restarted_loads(
+        &mut self,
+        since: Duration,
+        is_late: bool,
+        nodes: &mut Nodes,
+        journal: &Journal,
+    ) -> Option<String> {
+        let is_examined = self.summary.services.is_some();
+        if is_examined {
+            self.services
+                .update(self.fault_times(), is_late, nodes, journal);
+            self.demand_long_loads(!is_late && self.services.awaits_long_load());
+            self.redirect_long_loads(nodes);
+        }
+        let loads = self.select(|role| *role == CommandRole::LongLoad);
+        if let Some(&index) = loads
+            .iter()
+            .find(|&&index| !is_late && self.awaits_answer(index, since))
+        {
+            let name = &self.entries[index].command.name;
+            return Some(format!("the restarted load command {name} to succeed"));
+        }
+        let is_calling = self.is_running(|role| *role == CommandRole::LongLoad);
+        if is_examined {
+            if self.survey(nodes, journal, |services| {
+                !is_late && is_calling && services.awaits_long_load()
+            }) {
+                return Some(AWAITED_CALLS.to_owned());
+            }
+            self.summary.services = Some(self.services.conclude(is_late, journal));
+            self.demand_long_loads(false);
+        }
+        None
+    }
+
+    /// Interrupts the restarted long loads that have had their chance with one server, if another is due.
+    fn redirect_long_loads(&mut self, nodes: &mut Nodes) {
+        for index in 0..self.running.len() {
+            let execution = &self.running[index];
+            let (command, narrowed) = (
+                &self.entries[execution.entry].command,
+                execution.attempt.narrowed,
+            );
+            if command.role != CommandRole::LongLoad
+                || command.is_timed()
+                || execution.is_interrupted
+                || self.answers.last < Some(execution.began + STEADY_TIME)
+            {
+                continue;
+            }
+            if let Some(server) = narrowed {
+                self.services.note_execution(server);
+            }
+            if self.services.awaits_long_load() && self.services.next_for_long_load() != narrowed {
+                self.interrupt_command(index, nodes);
+            }
+        }
     }
 
     /// Whether a long load has yet to run steadily, or to be answered after the recovery, and still may.

@@ -38,6 +38,7 @@ impl Ending {
     pub fn new(plan: &Plan, map: &NodeMap) -> Ending {
         let lanes = (0..lane_count(&map.probe, map) as u32).map(|process| {
             let share = ProcessShare {
+                only_server: None,
                 process,
                 concurrency: 1,
             };

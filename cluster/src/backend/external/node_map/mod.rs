@@ -172,12 +172,15 @@ pub struct ProcessShare {
     pub process: u32,
     /// Number of concurrent operations.
     pub concurrency: u32,
+    /// The index of the server to which lists of addresses are narrowed.
+    pub only_server: Option<usize>,
 }
 
 impl ProcessShare {
     pub const WHOLE: ProcessShare = ProcessShare {
         process: 0,
         concurrency: 1,
+        only_server: None,
     };
 }
 
@@ -426,6 +429,7 @@ impl NodeMap {
             node: entry,
             dir: &short_dir(&client_dir_name(node)).display().to_string(),
             own: self.own_server(node, share.process),
+            only: share.only_server.map(|index| &self.servers[index]),
             concurrency: share.concurrency,
             secret,
         };

@@ -62,6 +62,7 @@ pub fn members(
         let name = format!("{prefix}{}", index + 1);
         let dir = dir.join(&name);
         let placeholders = Placeholders {
+            only: None,
             absent: &[],
             newcomers: &[],
             uses_names: false,
