@@ -8,6 +8,7 @@ mod exported_runs;
 mod final_checks;
 mod imported_histories;
 mod kafka_workload;
+mod load_calls;
 mod load_exits;
 mod load_restarts;
 mod lock_models;

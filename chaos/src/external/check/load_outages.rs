@@ -181,6 +181,14 @@ impl Collector<'_> {
         let mut busy_until_us = None;
         for (index, symptom) in symptoms.iter().enumerate() {
             let mut span = symptom.span;
+            // A call that began at about the same time has not overtaken this one.
+            let concurrent_us = span
+                .to_us
+                .saturating_sub(1)
+                .min(span.from_us + self.limit.resolution_us / 2);
+            if let Some(ack) = acks[..acks_until(concurrent_us)].last() {
+                span.from_us = span.from_us.max(ack.0 + 1).min(span.to_us);
+            }
             // A script may think between two attempts.
             if let Some(next) = symptoms.get(index + 1).map(|next| next.span.from_us)
                 && (span.to_us..=span.to_us + self.limit.length_us / 2).contains(&next)
@@ -208,6 +216,7 @@ impl Collector<'_> {
                 proves_until_us: required_until_us(lasting, &self.exemptions.possible),
             });
         }
+        waits.sort_by_key(|wait| wait.called_us);
         acks.extend(idle_ends);
         acks.sort_unstable();
         Scope {

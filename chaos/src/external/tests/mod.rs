@@ -18,6 +18,7 @@ mod joins;
 mod keys;
 mod limits;
 mod link_faults;
+mod load_calls;
 mod omitted_faults;
 mod outages;
 mod overload;

@@ -261,7 +261,7 @@ pub(super) fn run_of(history: &str) -> SyntheticRun {
     run
 }
 
-fn summary(result: &RunResult, name: &str) -> String {
+pub(super) fn summary(result: &RunResult, name: &str) -> String {
     let check = result.check(name).expect("a check");
     let outcome = match check.outcome {
         Outcome::Holds => "holds",

@@ -70,7 +70,7 @@ impl PacedLoad {
     }
 
     /// Lets the load go on at its own pace after the recovery, or ends it again.
-    fn set_resumed(&mut self, goes_on: bool, now: Duration) {
+    pub fn set_resumed(&mut self, goes_on: bool, now: Duration) {
         if goes_on && !self.is_resumed {
             let lasts = NO_TIMEOUT;
             self.pacer = Pacer::new(
