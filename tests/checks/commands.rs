@@ -45,7 +45,12 @@ pub(super) fn run_description(workdir: &Workdir, description: &str, rest: &str) 
     workdir.write_file("app.yaml", &format!("version: 1\n{description}\n"));
     let usual = "traffic: [{at: 0s, for: 2s, load: {clients: 2, rate: 10/s}}]";
     let traffic = if rest.contains("traffic:") { "" } else { usual };
-    let plan = format!("version: 1\nsystem: app.yaml\nsettle: 2s\n{traffic}\n{rest}\n");
+    let settle = if rest.contains("settle:") {
+        ""
+    } else {
+        "settle: 2s"
+    };
+    let plan = format!("version: 1\nsystem: app.yaml\n{settle}\n{traffic}\n{rest}\n");
     workdir.write_file("test.yaml", &plan);
     workdir.run(&["run", "test.yaml", "--report=json"])
 }

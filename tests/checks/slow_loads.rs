@@ -31,7 +31,7 @@ fn a_timed_load_outlasts_the_last_heal_whether_or_not_it_counts_its_start() {
     );
     for fault_at in ["2s", "7s"] {
         let plan = format!(
-            "traffic: [{{at: 0s, for: 8s, load: {{clients: 1}}}}]\nfaults: [{{at: {fault_at}, for: 1s, pause: s1}}]"
+            "settle: 10s\ntraffic: [{{at: 0s, for: 8s, load: {{clients: 1}}}}]\nfaults: [{{at: {fault_at}, for: 1s, pause: s1}}]"
         );
         let run_with = |start| {
             run_script(

@@ -341,6 +341,10 @@ impl Run<'_> {
         self.waiting.iter().any(|index| {
             let state = &self.triggers.states[index];
             match (&state.baseline, &state.trigger) {
+                // A call raises no observation.
+                (Some(_), when) if matches!(when.event, TriggerEvent::Acked(_)) => {
+                    self.backend.acked_calls() > 0
+                }
                 (Some(_), when) => when.activity().is_some() || when.awaited_text().is_some(),
                 (None, when) => matches!(when.from, Some(Arming::Time(time)) if time <= now + TICK),
             }

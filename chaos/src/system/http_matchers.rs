@@ -42,6 +42,11 @@ pub enum JsonCondition {
 }
 
 impl ResponseMatchers {
+    /// Whether any matcher applies to this operation.
+    pub fn covers(&self, operation: &str) -> bool {
+        !self.to.get(operation).unwrap_or(&self.to_all).is_empty()
+    }
+
     /// Matches a response to this operation; `None` if there is no matcher for the operation.
     ///
     /// # Errors

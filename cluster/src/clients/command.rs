@@ -21,6 +21,7 @@ use tokio::net::unix::pipe::Receiver;
 use super::address::Address;
 use super::answer_pointer::{PointerEvidence, PointerResult};
 use super::args::CommandTemplates;
+use super::caller::{CALLER_ENV, Caller};
 use super::http::{placeholders, returns_value, substitute};
 use super::operation::{Action, Model, Operation};
 use super::protocol::Protocol;
@@ -86,9 +87,10 @@ async fn read_all(pipe: OwnedFd) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn spawn(words: &[String]) -> Result<Running, OpError> {
+fn spawn(words: &[String], caller: Option<Caller>) -> Result<Running, OpError> {
     let mut command = Command::new(&words[0]);
     command.args(&words[1..]).process_group(0);
+    command.envs(caller.map(|caller| (CALLER_ENV, caller.to_string())));
     command.stdin(Stdio::null());
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     command.spawn().map(Running).map_err(|error| {
@@ -178,7 +180,8 @@ fn words(template: &str) -> Result<Vec<String>, String> {
 }
 
 impl Protocol for CommandClient {
-    type Connection = ();
+    /// The id of the current request.
+    type Connection = u64;
     const DEFAULT_PORT: u16 = 0;
     const CLOSES_IDLE_CONNECTIONS: bool = true;
 
@@ -187,20 +190,24 @@ impl Protocol for CommandClient {
         matches!(model, Register | Set | Log | Queue | Counter | UniqueIds)
     }
 
-    async fn connect(&self, _address: &Address) -> Result<(), String> {
-        Ok(())
+    async fn connect(&self, _address: &Address) -> Result<u64, String> {
+        Ok(0)
     }
 
-    async fn handshake(&self, _wire: BufferedStream, _address: &Address) -> Result<(), OpError> {
-        Ok(())
+    async fn handshake(&self, _wire: BufferedStream, _address: &Address) -> Result<u64, OpError> {
+        Ok(0)
     }
 
     /// Each command makes its own connection, and so is a session of its own.
-    async fn is_open(&self, (): &mut ()) -> bool {
+    async fn is_open(&self, _id: &mut u64) -> bool {
         false
     }
 
-    async fn perform(&self, (): &mut (), operation: &Operation) -> Result<Option<Value>, OpError> {
+    fn begin_request(&self, current: &mut u64, id: u64) {
+        *current = id;
+    }
+
+    async fn perform(&self, id: &mut u64, operation: &Operation) -> Result<Option<Value>, OpError> {
         let action = &operation.action;
         let name = action.template_name(self.args.delete.is_some());
         let mut templates = self.args.by_name().into_iter();
@@ -210,7 +217,10 @@ impl Protocol for CommandClient {
         let values = placeholders(operation);
         let words = words(template).map_err(OpError::Rejected)?.into_iter();
         let words = Vec::from_iter(words.map(|word| substitute(&word, &values, encode_value)));
-        let output = spawn(&words)?.output().await?;
+        // An exit code alone is weak evidence of a write, so the harness also looks at the command's calls.
+        let has_matcher = (self.args.ok.iter()).any(|matchers| matchers.covers(name));
+        let caller = (!action.is_read_only() && !has_matcher).then_some(Caller::Write(*id));
+        let output = spawn(&words, caller)?.output().await?;
         self.outcome(name, action, &output)?;
         if !returns_value(action) {
             return Ok(None);
@@ -263,7 +273,7 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build();
-        match (runtime.expect("a runtime")).block_on(client.perform(&mut (), &operation)) {
+        match (runtime.expect("a runtime")).block_on(client.perform(&mut 0, &operation)) {
             Ok(value) => value.unwrap_or_default().to_string(),
             Err(error) => format!("{error:?}"),
         }

@@ -14,6 +14,7 @@ mod address;
 pub(crate) mod answer_pointer;
 mod args;
 mod bank;
+pub(crate) mod caller;
 mod chat;
 pub(crate) mod command;
 pub(crate) mod creation;

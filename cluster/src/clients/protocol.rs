@@ -69,6 +69,9 @@ pub trait Protocol: Sized + 'static {
         Err(OpError::unsupported())
     }
 
+    /// Gives the id of the request that is performed next.
+    fn begin_request(&self, _connection: &mut Self::Connection, _id: u64) {}
+
     /// Whether the operation in flight has progressed far enough to take effect. If not, a timeout or a lost connection
     /// is a definite failure.
     fn may_take_effect(&self, _connection: &Self::Connection) -> bool {

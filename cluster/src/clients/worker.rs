@@ -93,7 +93,7 @@ impl<P: Protocol> Worker<P> {
         };
         let outcome = match parsed {
             Ok(parsed) => {
-                let outcome = self.attempt(channel, &parsed).await;
+                let outcome = self.attempt(id, channel, &parsed).await;
                 outcome.map_err(|error| match parsed.is_read_only() {
                     true => error.into_definite(),
                     false => error,
@@ -138,6 +138,7 @@ impl<P: Protocol> Worker<P> {
 
     async fn attempt(
         &mut self,
+        id: u64,
         channel: Channel,
         parsed: &ParsedRequest,
     ) -> Result<Option<Value>, OpError> {
@@ -154,6 +155,7 @@ impl<P: Protocol> Worker<P> {
             }
         }
         let connection = self.open(channel, deadline).await?;
+        protocol.begin_request(connection, id);
         let done = async {
             match parsed {
                 ParsedRequest::One(operation) => protocol.perform(connection, operation).await,

@@ -234,6 +234,9 @@ fn activity(summary: &CommandSummary) -> &'static str {
 
 /// The reason that the load commands have not tested the system.
 fn shortfall(context: &Context, summary: &CommandSummary) -> Option<(ReasonCode, String)> {
+    if super::load_exits::has_violation(summary) {
+        return None;
+    }
     let is_template = summary.template.is_some();
     let loads = Vec::from_iter(summary.tallies.iter().filter(|tally| tally.role.is_load()));
     for tally in &loads {

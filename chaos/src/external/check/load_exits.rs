@@ -21,9 +21,19 @@ pub(super) fn checks(context: &Context) -> Vec<CheckResult> {
     )
 }
 
+/// Whether a load has ended with a violation, and so owes no further traffic.
+pub(super) fn has_violation(summary: &CommandSummary) -> bool {
+    let mut loads = summary.tallies.iter().filter(|tally| tally.role.is_load());
+    may_have_reached_system(summary) && loads.any(|tally| tally.violation().is_some())
+}
+
+fn may_have_reached_system(summary: &CommandSummary) -> bool {
+    summary.has_reached_system || !summary.is_traffic_observed
+}
+
 fn check(context: &Context, summary: &CommandSummary, tally: &CommandTally) -> CheckResult {
     let (mut findings, error) = (Findings::new(context, CheckId::Command), last_error(tally));
-    if summary.is_traffic_observed && !summary.has_reached_system {
+    if !may_have_reached_system(summary) {
         return findings.skipped(&format!("it sent nothing to the system{error}"));
     }
     if tally.violation().is_some()

@@ -212,6 +212,10 @@ impl Backend for ExternalBackend {
         }
     }
 
+    fn acked_calls(&self) -> u64 {
+        self.commands.acked_calls(&self.nodes)
+    }
+
     fn cpu_waits(&self) -> &[CpuWait] {
         self.monitors.cpu().waits()
     }

@@ -342,9 +342,10 @@ impl Machine {
         let parts = str::from_utf8(&target)
             .ok()
             .and_then(|text| text.strip_suffix(']')?.split_once(":["));
+        // The harness compares sockets with those in `/proc/net`.
         let Some((kind, Ok(inode))) = parts
             .map(|(kind, inode)| (kind, inode.parse()))
-            .filter(|_| !call.is_harness)
+            .filter(|(kind, _)| !call.is_harness || *kind == "socket")
         else {
             return Ok(Outcome::Return(length));
         };

@@ -4,7 +4,9 @@
 
 mod batches;
 mod kinds;
+mod owners;
 mod recorder;
+mod writes;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -20,8 +22,9 @@ use super::node_map::{NodeMap, OBSERVER, OPERATOR, PROBER, READER, host_names};
 use crate::sync_util::lock;
 pub use recorder::LoadTotals;
 use recorder::{Observer, Recorder};
+use writes::WriteDoubt;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Calls {
     network: Network,
     /// `None` if calls are not observed.
@@ -45,22 +48,31 @@ impl Calls {
             .map(String::as_str)
             .chain([READER, &map.probe])
         {
-            calls.set_origin(host, CallOrigin::Client);
+            calls.set_origin(host, CallOrigin::Client, None);
         }
         for host in [OBSERVER, PROBER, OPERATOR] {
-            calls.set_origin(host, CallOrigin::Check);
+            calls.set_origin(host, CallOrigin::Check, None);
         }
         for host in host_names(plan) {
-            calls.set_origin(&host, CallOrigin::Load);
+            calls.set_origin(&host, CallOrigin::Load, None);
         }
         calls
     }
 
-    /// Sets the origin of the connections that a host opens from now on.
-    pub fn set_origin(&self, host: &str, origin: CallOrigin) {
+    /// Sets the origin of the connections that a host opens from now on. With the PID of the host's init, each connection's process
+    /// is looked up, and its mark takes precedence.
+    pub fn set_origin(&self, host: &str, origin: CallOrigin, init_pid: Option<u32>) {
         if let Some(recorder) = &self.recorder {
-            lock(recorder).origins.insert(host.to_owned(), origin);
+            lock(recorder)
+                .origins
+                .insert(host.to_owned(), (origin, init_pid));
         }
+    }
+
+    /// What the calls of a client's write say against its success. Call it once for each operation, after its command has ended.
+    pub fn take_doubt(&self, client: &str, id: u64) -> Option<WriteDoubt> {
+        self.with_recorder(|recorder| recorder.take_write(client, id))??
+            .doubt()
     }
 
     /// Forgets the calls that have ended so far.

@@ -11,6 +11,10 @@ use paxosctl_hosts::internal::{SegmentObserver, TcpSegment};
 
 use super::batches::Batches;
 use super::kinds::{Callee, Kinds, Route};
+use super::owners::find_caller;
+use super::writes::WriteCalls;
+use crate::clients::caller::Caller;
+use crate::clock::monotonic;
 use crate::sync_util::lock;
 
 /// Running counts for the origin [`CallOrigin::Load`], since the network started.
@@ -27,14 +31,18 @@ pub struct LoadTotals {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ConnectionTag {
     pub route: Route,
+    /// The id of the write whose command has opened it.
+    write: Option<u64>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Recorder {
     /// The names of the hosts, by their numbers in the switch.
     hosts: Vec<String>,
-    /// The origins other than [`CallOrigin::Node`], by host.
-    pub origins: BTreeMap<String, CallOrigin>,
+    /// The origins other than [`CallOrigin::Node`], by host, each with the PID of the host's init if marked processes are looked up.
+    pub origins: BTreeMap<String, (CallOrigin, Option<u32>)>,
+    /// The writes in progress, by host and id.
+    writes: BTreeMap<(usize, u64), WriteCalls>,
     tracker: Tracker<ConnectionTag>,
     kinds: Kinds,
     batches: Batches,
@@ -46,7 +54,16 @@ impl Recorder {
     fn sent(&mut self, at_us: u64, caller: usize, callee: Option<usize>, segment: &Segment) {
         self.tracker.sent(at_us, segment, || {
             let origin = self.origins.get(&self.hosts[caller]).copied();
-            let origin = origin.unwrap_or(CallOrigin::Node);
+            let (mut origin, init_pid) = origin.unwrap_or((CallOrigin::Node, None));
+            let mut write = None;
+            match init_pid.and_then(|pid| find_caller(pid, segment.from.port(), segment.to)) {
+                Some(Caller::Check) => origin = CallOrigin::Check,
+                Some(Caller::Write(id)) => {
+                    self.writes.entry((caller, id)).or_default();
+                    write = Some(id);
+                }
+                None => {}
+            }
             self.load_totals.connections += u64::from(origin == CallOrigin::Load);
             let route = Route {
                 origin,
@@ -54,7 +71,7 @@ impl Recorder {
                 callee: callee.map_or(Callee::Address(*segment.to.ip()), Callee::Host),
                 port: segment.to.port(),
             };
-            ConnectionTag { route }
+            ConnectionTag { route, write }
         });
     }
 
@@ -62,6 +79,17 @@ impl Recorder {
         for (tag, call) in self.tracker.take_ended() {
             let (has_response, times) = (matches!(call.end, End::Response(..)), times(&call));
             let kind = self.kinds.classify(tag.route, call);
+            if let Some(write) = tag
+                .write
+                .and_then(|id| self.writes.get_mut(&(tag.route.caller, id)))
+            {
+                write.add(
+                    kind.level,
+                    kind.outcome,
+                    times.started_us,
+                    times.first_end_us,
+                );
+            }
             if tag.route.origin == CallOrigin::Load && kind.level != CallLevel::Connection {
                 self.load_totals.answered += u64::from(has_response);
                 self.load_totals.succeeded += u64::from(kind.outcome.is_success());
@@ -72,6 +100,20 @@ impl Recorder {
             };
             self.batches.add(batch, |kind| self.kinds.role(kind));
         }
+    }
+
+    /// The calls of a write, with those that still wait as unanswered.
+    pub fn take_write(&mut self, client: &str, id: u64) -> Option<WriteCalls> {
+        let host = self.hosts.iter().position(|host| host == client)?;
+        let mut write = self.writes.remove(&(host, id))?;
+        for (tag, call) in self.tracker.waiting(micros(monotonic())) {
+            if (tag.route.caller, tag.write) == (host, Some(id)) {
+                let (started_us, ended_us) = (call.started_us, call.ended_us);
+                let kind = self.kinds.classify(tag.route, call);
+                write.add(kind.level, kind.outcome, started_us, ended_us);
+            }
+        }
+        Some(write)
     }
 
     /// Forgets the calls that have ended.

@@ -116,13 +116,7 @@ impl ClientPool {
     pub fn join(&mut self, name: &str, sessions: u32, nodes: &Nodes) -> Result<(), StartError> {
         if self.get(name).is_none() {
             let source = OpSource::Single(Default::default());
-            let worker = Worker::start(
-                name,
-                ClientKind::Plan(sessions),
-                source,
-                nodes.map(),
-                nodes.network(),
-            )?;
+            let worker = Worker::start(name, ClientKind::Plan(sessions), source, nodes)?;
             self.workers.push(worker);
         }
         Ok(())

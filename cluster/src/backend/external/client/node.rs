@@ -2,6 +2,7 @@
 //!
 //! An operation is sent once and never retried here.
 
+mod command_writes;
 mod process;
 mod session;
 mod stuck;
@@ -20,7 +21,7 @@ use paxosctl_engine::run::closing::{CLIENT_TIMEOUT, OP_TIMEOUT, ProcessState, Re
 use paxosctl_engine::system::{Claim, ClientRoute};
 use paxosctl_engine::workload::watch::FinalMark;
 use paxosctl_engine::workload::{OpKind, Operation};
-use paxosctl_hosts::{Host, HostError, Network, Program};
+use paxosctl_hosts::{Host, HostError, Program};
 use paxosctl_sim::guest::is_simulated;
 use paxosctl_text::message;
 
@@ -30,6 +31,7 @@ use crate::backend::common::output_capture::{OutputCapture, OutputLog, last_line
 use crate::backend::external::error::{LAST_LINES, StartError};
 use crate::backend::external::host::Sandbox;
 use crate::backend::external::node_map::{NodeMap, ProcessShare, READER, assertion_files};
+use crate::backend::external::nodes::Nodes;
 use crate::backend::external::server::FLUSH_HINT;
 use crate::clients::jsonl::{
     ClientLine, DYNAMIC_ADDRESSES_ENV, FINAL_READS_ENV, LOCAL_READS_ENV, Reader, SESSIONS_ENV,
@@ -37,6 +39,7 @@ use crate::clients::jsonl::{
 };
 use crate::clock::monotonic;
 use crate::process::cpu_wait;
+use command_writes::CommandWrites;
 use process::{ClientProcess, PendingOp};
 use session::SessionTracker;
 
@@ -75,6 +78,7 @@ pub struct Client {
     /// The number of concurrent operations that the client should support.
     pub wanted: u32,
     kind: ClientKind,
+    command_writes: Option<CommandWrites>,
     lanes: usize,
     processes: Vec<ClientProcess>,
     stuck: Vec<stuck::StuckProcess>,
@@ -100,13 +104,9 @@ impl Client {
     ///
     /// # Errors
     /// The host cannot be created, or the program cannot be started.
-    pub fn start(
-        name: &str,
-        kind: ClientKind,
-        map: &NodeMap,
-        network: &Network,
-    ) -> Result<Client, StartError> {
-        let sandbox = Sandbox::start(name, map, network)?;
+    pub fn start(name: &str, kind: ClientKind, nodes: &Nodes) -> Result<Client, StartError> {
+        let map = nodes.map();
+        let sandbox = Sandbox::start(name, map, nodes.network())?;
         let path = stderr_path(name, map);
         map.creations.add_client_log(path.clone());
         let stderr_log = OutputLog::open(&path).map_err(|error| StartError::File(path, error))?;
@@ -120,6 +120,7 @@ impl Client {
             kind,
             lanes,
             name: name.to_owned(),
+            command_writes: CommandWrites::observe(name, &sandbox, nodes),
             sandbox,
             wanted,
             processes: Vec::new(),
@@ -468,7 +469,10 @@ impl Client {
             let child = &mut self.processes[index];
             child.write();
             let goes_on = !readable.contains(&child.output.as_raw_fd()) || child.read(&mut lines);
-            for lines in lines.drain(..) {
+            for mut lines in lines.drain(..) {
+                if let Some(writes) = &self.command_writes {
+                    writes.review(&mut lines);
+                }
                 if let ClientLine::Ready { .. } | ClientLine::Answer(_) = lines {
                     self.early_exits = 0;
                     self.ready.get_or_insert(now);

@@ -10,7 +10,7 @@ use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::{
     Call, FailureClass, Model, ModelExt, OpKind, Operation, Outcome, Return, SessionState,
 };
-use paxosctl_hosts::{Network, Pid};
+use paxosctl_hosts::Pid;
 use paxosctl_judge::txn;
 use serde_json::Value as Json;
 
@@ -21,6 +21,7 @@ use crate::backend::common::load::OpSource;
 use crate::backend::external::error::StartError;
 use crate::backend::external::journal::IdCounters;
 use crate::backend::external::node_map::NodeMap;
+use crate::backend::external::nodes::Nodes;
 use crate::redact;
 
 /// Normalizes a response for the history. A response that does not match its request is indeterminate, and
@@ -70,10 +71,10 @@ impl Worker {
         name: &str,
         kind: ClientKind,
         source: OpSource,
-        map: &NodeMap,
-        network: &Network,
+        nodes: &Nodes,
     ) -> Result<Worker, StartError> {
-        let client = Client::start(name, kind, map, network)?;
+        let client = Client::start(name, kind, nodes)?;
+        let map = nodes.map();
         let polls = matches!(
             map.workload.spec().session,
             SessionState::Consumer | SessionState::Watches

@@ -17,6 +17,7 @@ use paxosctl_hosts::Program;
 
 use super::Commands;
 use super::load::Turn;
+use super::origins::makes_load;
 use crate::backend::external::error::StartError;
 use crate::backend::external::faults::Faults;
 use crate::backend::external::host::{Exec, Transcript};
@@ -24,6 +25,7 @@ use crate::backend::external::journal::Journal;
 use crate::backend::external::node_map::{NodeMap, ProcessShare, assertion_files};
 use crate::backend::external::nodes::Nodes;
 use crate::backend::external::server::Server;
+use crate::clients::caller::{CALLER_ENV, Caller};
 use crate::clock::monotonic;
 
 /// Default time limits: of what is repeated during the faults, of any other check or setup, and of what runs until the end.
@@ -139,6 +141,7 @@ impl Commands {
         self.watch_reads(entry, &attempt, nodes);
         self.sample_answers_around(entry, nodes, journal);
         self.report_command(entry, false, journal);
+        self.update_origin(entry, true, nodes);
         let began = monotonic();
         match self.spawn_command(entry, &attempt, nodes, journal) {
             Ok(exec) => self.running.push(Execution {
@@ -252,6 +255,9 @@ impl Commands {
         for (name, text) in &command.settings.env {
             env.push((name.into(), fill(text)?.into()));
         }
+        if !makes_load(&command.role) {
+            env.push((CALLER_ENV.into(), Caller::Check.to_string().into()));
+        }
         let timeout = command.settings.timeout.unwrap_or(match &command.role {
             CommandRole::Load => REPEATED_TIMEOUT,
             CommandRole::Check(_) if !attempt.is_final => REPEATED_TIMEOUT,
@@ -337,6 +343,7 @@ impl Commands {
         let (index, attempt, began) = (ended.entry, &ended.attempt, ended.began);
         paxosctl_sim::guest::tick();
         self.report_command(index, true, journal);
+        self.update_origin(index, false, nodes);
         let is_stopped = matches!(ended.ending, Ending::Stopped);
         let is_cut = is_stopped || matches!(ended.ending, Ending::Cut(_));
         self.note_end_for_restarts(ended);

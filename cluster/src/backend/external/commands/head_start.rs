@@ -56,12 +56,20 @@ impl Commands {
     }
 
     /// Whether the long loads are running, and have yet to be answered.
-    pub fn is_load_starting(&self) -> bool {
-        self.is_running(is_long) && self.summary.answered_us.is_none()
+    pub fn is_load_starting(&self, nodes: &Nodes) -> bool {
+        let is_answered = match nodes.calls().load_totals() {
+            Some(totals) if totals.connections > 0 => totals.answered > 0,
+            // A load that uses UDP makes no calls.
+            _ => self.summary.answered_us.is_some(),
+        };
+        self.is_running(is_long) && !is_answered
     }
 
     /// The long loads go on, and the run loop starts the plan's load as usual.
-    pub fn end_head_start(&mut self, lasted: Duration) {
+    pub fn end_head_start(&mut self, lasted: Duration, nodes: &Nodes, journal: &Journal) {
+        for index in self.select(is_long) {
+            self.sample_answers_around(index, nodes, journal);
+        }
         self.head_start = lasted;
         self.loads.clear();
     }

@@ -10,6 +10,7 @@ mod failure_rate;
 mod head_start;
 mod hosts;
 mod load;
+mod origins;
 mod outcome;
 mod overwrites;
 mod quiet_requests;
@@ -20,7 +21,7 @@ mod templates;
 mod test_fault;
 mod workspace;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::Path;
 use std::sync::Arc;
@@ -84,6 +85,8 @@ pub(super) struct Commands {
     restarts: Restarts,
     /// The setup commands whose background processes are spared: each one's host, and its PID there.
     setup_programs: Vec<(String, u32)>,
+    /// The commands' own hosts in which the setup has left processes.
+    hosts_with_background: BTreeSet<String>,
     /// Whether a command did not end by itself, and so may have left its work half done.
     has_cut_command: bool,
     /// The variables of Antithesis's SDKs, by host and by whether they are for its image. All of a host's commands append to one file.

@@ -156,13 +156,7 @@ impl Executor {
             ProbeKind::Control => ClientKind::Control,
         };
         let map = nodes.map();
-        match Worker::start(
-            &map.probe,
-            client_kind,
-            OpSource::default(),
-            map,
-            nodes.network(),
-        ) {
+        match Worker::start(&map.probe, client_kind, OpSource::default(), nodes) {
             Ok(worker) => self.probe.insert(worker).is_recorded = kind == ProbeKind::Stream,
             Err(error) if journal.began_at().is_none() => self.start_error = Some(error),
             Err(error) => clients.abort_run(format!(

@@ -120,11 +120,11 @@ impl ExternalBackend {
         cluster
             .monitors
             .collect_unflushed(&mut cluster.nodes, &cluster.journal);
+        cluster.nodes.calls().clear_log();
         cluster.await_long_load(plan, progress)?;
         notes.iter().for_each(|note| report(note));
         // The delays of startup are not those of the run.
         cluster.sample_cpu();
-        cluster.nodes.calls().clear_log();
         let ready = monotonic();
         cluster.nodes.calls().set_time_zero(ready);
         let written = output_timestamps::record_run_start(cluster.nodes.map().root(), ready);

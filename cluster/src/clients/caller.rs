@@ -1,0 +1,39 @@
+//! The mark by which the observer of calls tells whose process has opened a connection.
+
+use std::fmt;
+
+/// The environment variable that holds the mark. All processes of a command inherit it.
+pub(crate) const CALLER_ENV: &str = "PAXOSCTL_CALLER";
+
+const CHECK: &str = "check";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Caller {
+    /// A command that is no load.
+    Check,
+    /// The command of the write with this id, whose success no matcher proves.
+    Write(u64),
+}
+
+impl Caller {
+    /// The mark in the contents of `/proc/PID/environ`.
+    pub fn of_environment(environment: &[u8]) -> Option<Caller> {
+        let mut variables = environment.split(|byte| *byte == 0);
+        let value = variables.find_map(|variable| {
+            (variable.strip_prefix(CALLER_ENV.as_bytes()))?.strip_prefix(b"=")
+        })?;
+        match str::from_utf8(value).ok()? {
+            CHECK => Some(Caller::Check),
+            id => id.parse().ok().map(Caller::Write),
+        }
+    }
+}
+
+impl fmt::Display for Caller {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        match self {
+            Caller::Check => f.write_str(CHECK),
+            Caller::Write(id) => write!(f, "{id}"),
+        }
+    }
+}
