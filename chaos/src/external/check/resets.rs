@@ -16,8 +16,10 @@ use crate::saved::record::{
 use crate::saved::result::{CheckId, CheckResult, ReasonCode};
 use crate::system::CommandRole;
 
-/// The SQL verbs that leave existing data as it is.
-const ADDING_VERBS: [&str; 2] = ["CREATE", "INSERT"];
+/// The verbs of SQL and Redis that only add to the data.
+const ADDING_VERBS: [&str; 9] = [
+    "CREATE", "INSERT", "INCR", "LPUSH", "PUBLISH", "RPUSH", "SADD", "SETNX", "XADD",
+];
 /// The last segments of the paths to which a POST conventionally changes no data. An omission makes a run inconclusive, never wrong.
 const HARMLESS_POSTS: [&str; 8] = [
     "auth", "login", "logout", "search", "session", "sessions", "signin", "token",
@@ -25,7 +27,7 @@ const HARMLESS_POSTS: [&str; 8] = [
 
 /// Whether these calls may have removed or replaced data.
 fn may_reset(kind: &CallKind) -> bool {
-    let name = kind.name.trim_start_matches("COMMIT after ");
+    let name = (kind.name.split_once(" after ")).map_or(kind.name.as_str(), |(_, write)| write);
     let (verb, object) = name.split_once(' ').unwrap_or((name, ""));
     let resource = object.rsplit('/').find(|segment| !segment.is_empty());
     let is_harmless = ADDING_VERBS.contains(&verb)
@@ -104,11 +106,13 @@ fn of_attempt(log: &CallLog, (from_us, to_us): (u64, u64), instances: u64) -> Op
     let resets = writes.filter_map(|(write, batch)| {
         let mut others = calls.iter().filter(|(other, _)| other.name != write.name);
         let is_last = (others.clone()).all(|(_, other)| other.last_end_us <= batch.last_end_us);
-        // The attempt has seen the effect of a write with which it began. It may also be a read by POST.
-        let is_preceded = others.any(|(_, other)| other.first_end_us <= batch.last_end_us);
-        is_preceded.then(|| Reset {
+        let is_first = others.all(|(_, other)| other.first_end_us > batch.last_end_us);
+        let is_post = write.name.starts_with("POST ");
+        // The later calls have seen the effect of a first write. A POST without others is the check's way to read.
+        let is_harmless = is_first && (is_post || !is_last);
+        (!is_harmless).then(|| Reset {
             name: &write.name,
-            is_test_step: write.name.starts_with("POST ") && !is_last,
+            is_test_step: is_post && !is_last,
         })
     });
     resets.min_by_key(|reset| reset.is_test_step)
@@ -180,6 +184,7 @@ mod tests {
             (&["POST /query", RESET], Some((RESET, false))),
             (&["GET /", "DELETE /", "GET /"], Some(("DELETE /", false))),
             (&["GET /", "POST /a", "GET /"], Some(("POST /a", true))),
+            (&["LPOP", "LPOP"], Some(("LPOP", false))),
             (&["GET /", ORDER], None),
             (&["POST /query", "POST /query"], None),
             (&[RESET, "GET /"], None),
