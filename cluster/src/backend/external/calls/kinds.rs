@@ -108,7 +108,8 @@ impl Kinds {
         let kind = &self.kinds[index as usize];
         match kind.route.origin {
             CallOrigin::Load if kind.outcome.is_success() => Role::LoadSuccess,
-            CallOrigin::Load => Role::Load,
+            // A batch must not span two attempts of a check.
+            CallOrigin::Load | CallOrigin::Check => Role::Load,
             _ => Role::Other,
         }
     }
