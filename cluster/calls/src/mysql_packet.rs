@@ -1,7 +1,7 @@
 //! The packets of MySQL and MariaDB that both the decoder and the built-in client read.
 
 use crate::event::Reply;
-use crate::reader::c_string;
+pub use crate::reader::c_string;
 use crate::sql;
 
 /// The first byte of a greeting.
@@ -110,4 +110,24 @@ pub fn length_encoded(bytes: &mut &[u8]) -> Option<u64> {
             .rev()
             .fold(0, |value, byte| value << 8 | u64::from(*byte)),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_length_encoded_integers() {
+        for (mut bytes, wanted) in [
+            (&[0xfa][..], Some(250)),
+            (&[0xfc, 1, 2], Some(513)),
+            (&[0xfd, 0, 0, 1], Some(65_536)),
+            (&[0xfe, 1, 0, 0, 0, 0, 0, 0, 0], Some(1)),
+            (&[0xfc, 1], None),
+            (&[0xfb], None),
+            (&[], None),
+        ] {
+            assert_eq!(length_encoded(&mut bytes), wanted);
+        }
+    }
 }

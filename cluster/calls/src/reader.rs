@@ -65,7 +65,7 @@ impl Reader {
 }
 
 /// Splits off a string that ends with a NUL byte, or with `bytes`.
-pub(crate) fn c_string<'a>(bytes: &mut &'a [u8]) -> &'a [u8] {
+pub fn c_string<'a>(bytes: &mut &'a [u8]) -> &'a [u8] {
     let (text, rest) = bytes.split_at(memchr::memchr(0, bytes).unwrap_or(bytes.len()));
     *bytes = rest.get(1..).unwrap_or_default();
     text

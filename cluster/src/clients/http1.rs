@@ -1,6 +1,7 @@
 //! Minimal HTTP/1.1 client with keep-alive and without pipelining (RFC 9112).
 
 use bytes::{Bytes, BytesMut};
+use paxosctl_calls::http::{Framing, StatusLine, chunk_size};
 
 use super::address::Address;
 use super::stream::{BufferedStream, OpError, protocol_error};
@@ -26,8 +27,7 @@ pub struct HttpResponse {
 /// Response headers that affect body framing, the connection and redirects.
 #[derive(Default)]
 struct Headers {
-    length: Option<usize>,
-    chunked: bool,
+    framing: Framing,
     close: bool,
     location: Option<String>,
 }
@@ -69,30 +69,25 @@ impl HttpConnection {
     async fn read_response(&mut self, only_headers: bool) -> Result<HttpResponse, OpError> {
         let (status, headers) = loop {
             let line = self.wire.read_line().await?;
-            let (status, keep_alive) =
-                status(&line).ok_or_else(|| protocol_error("HTTP/1.1", &line))?;
-            let mut headers = self.headers().await?;
-            headers.close |= !keep_alive;
-            // Skip interim (1xx) responses.
-            if status >= 200 {
+            let status =
+                StatusLine::parse(&line).ok_or_else(|| protocol_error("HTTP/1.1", &line))?;
+            let headers = self.headers().await?;
+            if !status.is_interim() {
                 break (status, headers);
             }
         };
-        self.closing = headers.close;
-        let body = match headers {
-            _ if only_headers || status == 204 || status == 304 => Bytes::new(),
-            Headers { chunked: true, .. } => self.chunks().await?,
-            Headers {
-                length: Some(length),
-                ..
-            } => self.wire.read_exact(length).await?,
-            _ => {
+        self.closing = headers.close || !status.is_persistent;
+        let body = match headers.framing {
+            _ if only_headers || !status.has_body() => Bytes::new(),
+            Framing::Chunked => self.chunks().await?,
+            Framing::Length(length) => self.wire.read_exact(length as usize).await?,
+            Framing::Undeclared => {
                 self.closing = true;
                 self.wire.read_to_end().await?
             }
         };
         Ok(HttpResponse {
-            status,
+            status: status.status,
             location: headers.location,
             body,
         })
@@ -105,21 +100,11 @@ impl HttpConnection {
             if line.is_empty() {
                 return Ok(headers);
             }
-            let text = String::from_utf8_lossy(&line);
-            let (name, value) = text
-                .split_once(':')
-                .ok_or_else(|| protocol_error("HTTP/1.1", &line))?;
-            let value = value.trim();
-            match name.to_ascii_lowercase().as_str() {
-                "content-length" => {
-                    let length = value
-                        .parse()
-                        .map_err(|_| protocol_error("HTTP/1.1", &line))?;
-                    headers.length = Some(length);
-                }
-                "transfer-encoding" => headers.chunked = value.eq_ignore_ascii_case("chunked"),
-                "connection" => headers.close = value.eq_ignore_ascii_case("close"),
-                "location" => headers.location = Some(value.to_owned()),
+            let header = headers.framing.read_header(&line);
+            let (name, value) = header.ok_or_else(|| protocol_error("HTTP/1.1", &line))?;
+            match &name.to_ascii_lowercase()[..] {
+                b"connection" => headers.close = value.eq_ignore_ascii_case(b"close"),
+                b"location" => headers.location = Some(String::from_utf8_lossy(value).into_owned()),
                 _ => {}
             }
         }
@@ -132,25 +117,15 @@ impl HttpConnection {
         let mut body = BytesMut::new();
         loop {
             let line = self.wire.read_line().await?;
-            let size = std::str::from_utf8(&line).ok();
-            let size = size.and_then(|line| line.split(';').next());
-            let size = size.and_then(|size| usize::from_str_radix(size.trim(), 16).ok());
-            match size.ok_or_else(|| protocol_error("HTTP/1.1", &line))? {
+            match chunk_size(&line).ok_or_else(|| protocol_error("HTTP/1.1", &line))? as usize {
                 // Trailer fields may follow the last chunk.
                 0 => return self.headers().await.map(|_| body.freeze()),
                 size => {
-                    self.wire.check_length(body.len() + size)?;
+                    self.wire.check_length(body.len().saturating_add(size))?;
                     body.extend_from_slice(&self.wire.read_exact(size).await?);
                     self.wire.read_line().await?;
                 }
             }
         }
     }
-}
-
-/// Parses a status line into the status code and whether keep-alive is the default.
-fn status(line: &[u8]) -> Option<(u16, bool)> {
-    let rest = line.strip_prefix(b"HTTP/1.")?;
-    let status = std::str::from_utf8(rest.get(2..5)?).ok()?.parse().ok()?;
-    Some((status, rest[0] != b'0'))
 }

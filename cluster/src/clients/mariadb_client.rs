@@ -2,27 +2,25 @@
 //! <https://mariadb.com/kb/en/clientserver-protocol/>.
 
 use bytes::{Buf, Bytes};
+use paxosctl_calls::mysql_packet::{
+    CLIENT_SSL, COM_QUERY, EOF, ERR, ErrorPacket, Greeting, Header, MAX_PAYLOAD, OK, c_string,
+    is_unavailable, length_encoded,
+};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
 use super::address::Address;
 use super::login::{Login, TLS_REFUSED, refused};
 use super::sql::{Rows, SqlConnection};
-use super::stream::{BufferedStream, OpError, protocol_error, take_bytes};
+use super::stream::{BufferedStream, OpError, protocol_error};
 use super::tls;
 
 /// Client capability flags: CLIENT_LONG_PASSWORD, FOUND_ROWS, PROTOCOL_41, TRANSACTIONS, SECURE_CONNECTION and
 /// PLUGIN_AUTH.
 const CAPABILITIES: u32 = 0x0001 | 0x0002 | 0x0200 | 0x2000 | 0x8000 | 0x0008_0000;
-/// The capability flag for TLS.
-const CLIENT_SSL: u32 = 0x0800;
 /// The only supported authentication plugin.
 const NATIVE_PASSWORD: &[u8] = b"mysql_native_password";
 /// utf8mb4.
 const CHARSET: u8 = 45;
-/// A packet with a payload of this length continues in the next packet.
-const MAX_PAYLOAD: usize = 0xff_ffff;
-/// Command that executes a statement.
-const COM_QUERY: u8 = 3;
 
 pub struct MariaDbClient {
     wire: BufferedStream,
@@ -45,12 +43,13 @@ impl MariaDbClient {
             sequence_id: 0,
         };
         let greeting = client.packet().await?;
-        match greeting.first() {
-            Some(10) => {}
-            Some(0xff) => return Err(parse_error(greeting, classify_statement_error)),
-            _ => return Err(protocol_error("MariaDB", &greeting)),
+        if greeting.first() == Some(&ERR) {
+            return Err(parse_error(&greeting, classify_statement_error));
         }
-        let (offered, seed) = parse_greeting(greeting)?;
+        let Greeting {
+            capabilities: offered,
+            seed,
+        } = Greeting::parse(&greeting).ok_or_else(|| protocol_error("MariaDB", &greeting))?;
         let tls = tls::configured();
         let capabilities = CAPABILITIES | tls.map_or(0, |_| CLIENT_SSL);
         let mut hello = capabilities.to_le_bytes().to_vec();
@@ -74,23 +73,23 @@ impl MariaDbClient {
         hello.extend([&proof, NATIVE_PASSWORD, &[0]].concat());
         client.send(&hello).await?;
         loop {
-            let mut response = client.packet().await?;
+            let response = client.packet().await?;
             match response.first() {
-                Some(0) => return Ok(client),
+                Some(&OK) => return Ok(client),
                 // Authentication switch request: a plugin and a new seed.
-                Some(0xfe) => {
-                    response.advance(1);
-                    let plugin = take_string(&mut response);
+                Some(&EOF) => {
+                    let mut rest = &response[1..];
+                    let plugin = c_string(&mut rest);
                     if plugin != NATIVE_PASSWORD && !password.is_empty() {
                         return Err(refused(format_args!(
                             "the account uses the plugin {}; only mysql_native_password is supported",
-                            String::from_utf8_lossy(&plugin)
+                            String::from_utf8_lossy(plugin)
                         )));
                     }
-                    let seed = &response[..response.len().min(20)];
+                    let seed = &rest[..rest.len().min(20)];
                     client.send(&native_password_proof(password, seed)).await?;
                 }
-                Some(0xff) => return Err(parse_error(response, classify_statement_error)),
+                Some(&ERR) => return Err(parse_error(&response, classify_statement_error)),
                 _ => return Err(protocol_error("MariaDB", &response)),
             }
         }
@@ -105,18 +104,17 @@ impl MariaDbClient {
         self.sequence_id = 0;
         self.send(&[&[COM_QUERY], statement.as_bytes()].concat())
             .await?;
-        let mut response = self.packet().await?;
+        let response = self.packet().await?;
         let columns = match response.first() {
-            Some(0) => {
-                response.advance(1);
-                let count = read_lenenc_int(&mut response).unwrap_or(0);
+            Some(&OK) => {
+                let count = length_encoded(&mut &response[1..]).unwrap_or(0);
                 return Ok(Rows {
                     values: Vec::new(),
                     count,
                 });
             }
-            Some(0xff) => return Err(parse_error(response, classify)),
-            _ => read_lenenc_int(&mut response)
+            Some(&ERR) => return Err(parse_error(&response, classify)),
+            _ => length_encoded(&mut &response[..])
                 .ok_or_else(|| protocol_error("MariaDB", &response))?,
         };
         // Skip the column definitions and the EOF packet.
@@ -125,17 +123,18 @@ impl MariaDbClient {
         }
         let mut rows = Rows::default();
         loop {
-            let mut row = self.packet().await?;
+            let row = self.packet().await?;
             match row.first() {
                 // EOF packet. A length-encoded integer that starts with 0xfe would take 9 bytes.
-                Some(0xfe) if row.len() < 9 => return Ok(rows),
-                Some(0xff) => return Err(parse_error(row, classify)),
+                Some(&EOF) if row.len() < 9 => return Ok(rows),
+                Some(&ERR) => return Err(parse_error(&row, classify)),
                 Some(0xfb) => rows.values.push(None),
                 _ => {
-                    let length = read_lenenc_int(&mut row).map(|length| length as usize);
-                    let length = length.filter(|length| *length <= row.len());
-                    let length = length.ok_or_else(|| protocol_error("MariaDB", &row))?;
-                    rows.values.push(Some(row.split_to(length)));
+                    let mut rest = &row[..];
+                    let value =
+                        length_encoded(&mut rest).and_then(|length| rest.get(..length as usize));
+                    let value = value.ok_or_else(|| protocol_error("MariaDB", &row))?;
+                    rows.values.push(Some(row.slice_ref(value)));
                 }
             }
             rows.count += 1;
@@ -162,10 +161,13 @@ impl MariaDbClient {
     async fn packet(&mut self) -> Result<Bytes, OpError> {
         let mut content = Vec::new();
         loop {
-            let head = self.wire.read_exact(4).await?;
-            let length =
-                usize::from(head[0]) | usize::from(head[1]) << 8 | usize::from(head[2]) << 16;
-            self.sequence_id = head[3].wrapping_add(1);
+            let mut head = [0; 4];
+            self.wire.read_exact(4).await?.copy_to_slice(&mut head);
+            let Header {
+                length,
+                sequence_id,
+            } = Header::parse(head);
+            self.sequence_id = sequence_id.wrapping_add(1);
             self.wire.check_length(content.len() + length)?;
             let part = self.wire.read_exact(length).await?;
             if length < MAX_PAYLOAD && content.is_empty() {
@@ -189,26 +191,6 @@ impl SqlConnection for MariaDbClient {
     }
 }
 
-/// Splits off a NUL-terminated string.
-fn take_string(bytes: &mut Bytes) -> Bytes {
-    let text = bytes.split_to(memchr::memchr(0, bytes).unwrap_or(bytes.len()));
-    bytes.advance(bytes.len().min(1));
-    text
-}
-
-/// Returns the server's low capability flags and its 20-byte authentication seed, which arrives in two parts.
-fn parse_greeting(mut greeting: Bytes) -> Result<(u32, Vec<u8>), OpError> {
-    // Skip the protocol version, the server version and the connection id.
-    take_string(&mut greeting);
-    take_bytes(&mut greeting, 4)?;
-    let first = take_bytes(&mut greeting, 9)?;
-    let capabilities = greeting.try_get_u16_le()?;
-    // Skip the collation, the status, the high flags, the seed's length and reserved bytes.
-    take_bytes(&mut greeting, 16)?;
-    let second = take_bytes(&mut greeting, 12)?;
-    Ok((capabilities.into(), [&first[..8], &second[..]].concat()))
-}
-
 /// `SHA1(password) XOR SHA1(seed + SHA1(SHA1(password)))`; empty for an empty password.
 fn native_password_proof(password: &str, seed: &[u8]) -> Vec<u8> {
     if password.is_empty() {
@@ -221,19 +203,6 @@ fn native_password_proof(password: &str, seed: &[u8]) -> Vec<u8> {
         .zip(mask)
         .map(|(byte, mask)| byte ^ mask)
         .collect()
-}
-
-/// Reads a length-encoded integer.
-fn read_lenenc_int(bytes: &mut Bytes) -> Option<u64> {
-    let first = bytes.try_get_u8().ok()?;
-    let length = match first {
-        0..=0xfa => return Some(first.into()),
-        0xfc => 2,
-        0xfd => 3,
-        0xfe => 8,
-        _ => return None,
-    };
-    (bytes.len() >= length).then(|| bytes.get_uint_le(length))
 }
 
 /// Maps an error code to the operation's outcome: <https://mariadb.com/kb/en/mariadb-error-code-reference/>.
@@ -249,8 +218,9 @@ fn classify_statement_error(code: u16) -> fn(String) -> OpError {
         1062 | 1064 => OpError::Rejected,
         // Access denied to a database, user, host or table; TLS required.
         1044 | 1045 | 1698 | 1130 | 1142 | 3159 => refused,
-        // Too many connections, node not part of the cluster, read-only server, missing database or table.
-        1040 | 1047 | 1290 | 1792 | 1836 | 1049 | 1146 => OpError::Failed,
+        // Missing database or table.
+        1049 | 1146 => OpError::Failed,
+        _ if is_unavailable(code) => OpError::Failed,
         _ => classify_commit_error(code),
     }
 }
@@ -265,37 +235,17 @@ fn classify_commit_error(code: u16) -> fn(String) -> OpError {
     }
 }
 
-fn parse_error(mut packet: Bytes, classify: ErrorClassifier) -> OpError {
-    packet.advance(1);
-    let code = packet.try_get_u16_le().unwrap_or(0);
-    let text = String::from_utf8_lossy(&packet).into_owned();
-    // Skip the SQLSTATE before the message, such as `#40001`.
-    let reason = match text.strip_prefix('#') {
-        Some(text) => text.get(5..).unwrap_or_default().to_owned(),
-        None => text,
-    };
-    classify(code)(reason)
+fn parse_error(packet: &[u8], classify: ErrorClassifier) -> OpError {
+    match ErrorPacket::parse(packet) {
+        Some(error) => classify(error.code)(String::from_utf8_lossy(error.message).into_owned()),
+        None => protocol_error("MariaDB", packet),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::stream::played::with_mock_server;
     use super::*;
-
-    #[test]
-    fn parses_length_encoded_integers() {
-        for (bytes, wanted) in [
-            (&[0xfa][..], Some(250)),
-            (&[0xfc, 1, 2], Some(513)),
-            (&[0xfd, 0, 0, 1], Some(65_536)),
-            (&[0xfe, 1, 0, 0, 0, 0, 0, 0, 0], Some(1)),
-            (&[0xfc, 1], None),
-            (&[0xfb], None),
-            (&[], None),
-        ] {
-            assert_eq!(read_lenenc_int(&mut Bytes::copy_from_slice(bytes)), wanted);
-        }
-    }
 
     /// Outcome of a statement or commit to which the server responds with this error code.
     fn outcome_of_error(

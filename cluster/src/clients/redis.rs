@@ -29,7 +29,7 @@ use super::stream::{BufferedStream, OpError, protocol_error};
 use super::transaction::TxnStep;
 use super::value_codec::{decode_value, encode_value};
 use connection::{Connection, Route};
-use errors::{SERVER_ERRORS, into_result};
+use errors::{into_result, is_server_error};
 
 /// Default port of a sentinel.
 pub const SENTINEL_PORT: u16 = 26379;
@@ -145,7 +145,7 @@ impl Redis {
         }
         let is_cluster = match exchange(wire, &["INFO", "cluster"]).await? {
             // Other errors come from servers without `INFO`, or from users who may not run it.
-            Reply::Error(reason) if SERVER_ERRORS.iter().any(|known| reason.starts_with(known)) => {
+            Reply::Error(reason) if is_server_error(&reason) => {
                 return Err(OpError::Failed(reason));
             }
             info => fields(&info)

@@ -1,6 +1,7 @@
 //! RESP2, the Redis wire protocol: <https://redis.io/docs/latest/develop/reference/protocol-spec/>.
 
 use bytes::Bytes;
+use paxosctl_calls::resp::Header;
 
 use super::stream::{BufferedStream, OpError, protocol_error};
 
@@ -59,30 +60,20 @@ pub async fn reply(wire: &mut BufferedStream) -> Result<Reply, OpError> {
     loop {
         let line = wire.read_line().await?;
         let malformed = || protocol_error("Redis", &line);
-        let (kind, rest) = line.split_first().ok_or_else(malformed)?;
-        let rest = line.slice_ref(rest);
-        let text = || std::str::from_utf8(&rest).ok();
-        let length = || text()?.parse::<i64>().ok();
-        let mut reply = match kind {
-            b'+' | b':' => Reply::Text(rest),
-            b'-' => Reply::Error(String::from_utf8_lossy(&rest).into_owned()),
-            b'$' => match usize::try_from(length().ok_or_else(malformed)?) {
-                Ok(length) => {
-                    let text = wire.read_exact(length).await?;
-                    wire.read_exact(2).await?;
-                    Reply::Text(text)
-                }
-                Err(_) => Reply::Nil,
-            },
-            b'*' => match usize::try_from(length().ok_or_else(malformed)?) {
-                Ok(0) => Reply::List(Vec::new()),
-                Ok(length) if open.len() < MAX_DEPTH => {
-                    open.push((length, Vec::new()));
-                    continue;
-                }
-                Ok(_) => return Err(malformed()),
-                Err(_) => Reply::Nil,
-            },
+        let mut reply = match Header::parse(&line).ok_or_else(malformed)? {
+            Header::Simple(text) => Reply::Text(line.slice_ref(text)),
+            Header::Error(text) => Reply::Error(String::from_utf8_lossy(text).into_owned()),
+            Header::Nil => Reply::Nil,
+            Header::Bulk(length) => {
+                let text = wire.read_exact(length).await?;
+                wire.read_exact(2).await?;
+                Reply::Text(text)
+            }
+            Header::Aggregate(0) => Reply::List(Vec::new()),
+            Header::Aggregate(length) if open.len() < MAX_DEPTH => {
+                open.push((length, Vec::new()));
+                continue;
+            }
             _ => return Err(malformed()),
         };
         // The last item of a list completes that list, which may in turn complete its parent.

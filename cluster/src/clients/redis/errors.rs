@@ -1,5 +1,7 @@
 //! Classifies the error replies of Redis.
 
+use paxosctl_calls::resp::{error_code, is_unavailable};
+
 use super::super::login::refused;
 use super::super::resp::Reply;
 use super::super::stream::OpError;
@@ -29,23 +31,17 @@ const REQUEST_ERRORS: &[&str] = &[
     "ERR AUTH <password> called without any password",
     "ERR Client sent AUTH, but no password is set",
 ];
-/// Prefixes of errors that also precede any write, but that another server may not return.
-pub const SERVER_ERRORS: &[&str] = &[
-    "MOVED ",
-    "ASK ",
-    "TRYAGAIN ",
-    "CLUSTERDOWN ",
-    "LOADING ",
-    "MASTERDOWN ",
-    "READONLY ",
-    "MISCONF ",
-    "BUSY ",
-    "OOM command not allowed",
-    // Some other servers return `NOREPLICAS` after waiting for replicas in vain, so match more of the message.
-    "NOREPLICAS Not enough good ",
-    "DENIED ",
-    "ERR max number of clients reached",
-];
+
+/// Whether an error also precedes any write, but another server may not return it.
+pub fn is_server_error(reason: &str) -> bool {
+    match error_code(reason.as_bytes()) {
+        "MOVED" | "ASK" | "TRYAGAIN" => true,
+        // Some other servers return these codes after a write, such as after waiting for replicas in vain.
+        "OOM" => reason.starts_with("OOM command not allowed"),
+        "NOREPLICAS" => reason.starts_with("NOREPLICAS Not enough good "),
+        _ => is_unavailable(reason.as_bytes()),
+    }
+}
 
 /// Converts an error reply into a classified error.
 pub fn into_result(reply: Reply) -> Result<Reply, OpError> {
@@ -61,13 +57,11 @@ pub fn into_result(reply: Reply) -> Result<Reply, OpError> {
     if has_prefix(LOGIN_ERRORS) {
         return Err(refused(reason));
     }
-    Err(
-        match (has_prefix(REQUEST_ERRORS), has_prefix(SERVER_ERRORS)) {
-            (true, _) => OpError::Rejected(reason),
-            (_, true) => OpError::Failed(reason),
-            _ => OpError::Indeterminate(reason),
-        },
-    )
+    Err(match (has_prefix(REQUEST_ERRORS), is_server_error(cause)) {
+        (true, _) => OpError::Rejected(reason),
+        (_, true) => OpError::Failed(reason),
+        _ => OpError::Indeterminate(reason),
+    })
 }
 
 #[cfg(test)]
