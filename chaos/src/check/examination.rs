@@ -28,6 +28,7 @@ pub(crate) fn common_rows(base: &CheckBase) -> RunResult {
         duration_us: base.record.end_us,
         servers: header.servers.len(),
         windows: super::windows(base),
+        calls: super::call_rows::call_rows(base),
         world: header.world,
         planted: header.planted.clone(),
         ..RunResult::could_not_run(&header.plan, header.seed, &header.command, String::new())

@@ -7,6 +7,7 @@
 mod ack_gaps;
 pub(crate) mod ack_latency;
 pub(crate) mod acked_share;
+mod call_rows;
 pub mod checker;
 pub(crate) mod deviation;
 pub(crate) mod during_fault;

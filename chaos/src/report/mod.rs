@@ -4,6 +4,7 @@
 
 mod annotations;
 mod ascii_timeline;
+mod calls;
 mod code_coverage;
 mod delayed_passes;
 pub mod document;

@@ -39,6 +39,7 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
         .chain(remedies(result).into_iter().map(ReasonCode::remedy_line))
         .chain(panics(result))
         .chain(result.notes.iter().map(|note| format!("note: {note}")))
+        .chain(super::calls::notes(result))
         .chain(notes.into_iter().flatten())
         .chain(simulation)
         .chain(

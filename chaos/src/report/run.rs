@@ -13,7 +13,7 @@ use super::document::{Blocks, Document, Headline, Value, Verbosity};
 use super::notes::shrink_command;
 use super::table::{self, ReportTable, Tone};
 use super::text::count;
-use super::{key_events, phrases, run_summary, stacks};
+use super::{calls, key_events, phrases, run_summary, stacks};
 use crate::check::spec::Tag;
 use crate::plan::shell_path;
 use crate::saved::result::{
@@ -153,6 +153,7 @@ impl RunResult {
         if !is_brief {
             out.table(table::links(&self.faults), true);
         }
+        calls::add_to(&mut out, self, verbosity, is_terse);
         out.table(self.code_table(FEW_UNITS), true);
         if !self.clients.is_empty() && !is_terse {
             out.heading("Traffic");

@@ -67,6 +67,7 @@ pub(crate) fn all_tables(result: &RunResult) -> Vec<ReportTable> {
         faults(&result.faults),
         effects(&result.faults),
         links(&result.faults),
+        super::calls::table(result),
         clients(result),
         errors(&result.errors),
         result.code_table(usize::MAX),

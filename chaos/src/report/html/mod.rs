@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use super::ascii_timeline::render_timeline;
+use super::calls::{self, CallEdge};
 use super::logs::Logs;
 use super::notes::{notes, shrink_command};
 use super::phrases;
@@ -44,7 +45,7 @@ pub const DRAWING: &str = concat!(
 );
 
 /// The pieces of the script, in one scope, in this order.
-const SCRIPT: [&str; 8] = [
+const SCRIPT: [&str; 9] = [
     include_str!("page/data.js"),
     DRAWING,
     include_str!("page/operations.js"),
@@ -52,6 +53,7 @@ const SCRIPT: [&str; 8] = [
     include_str!("page/resources.js"),
     include_str!("page/text.js"),
     include_str!("page/log.js"),
+    include_str!("page/calls.js"),
     include_str!("page/main.js"),
 ];
 /// Width of ASCII timelines, in columns.
@@ -174,6 +176,7 @@ struct PageData<'a> {
     outages: Vec<(u64, u64)>,
     violations: Vec<ViolationView>,
     sheets: Vec<ReportTable>,
+    call_edges: Vec<CallEdge>,
     command: String,
     run_dir: Option<String>,
     timeline: Option<&'a Timeline>,
@@ -268,6 +271,7 @@ impl<'a> PageData<'a> {
                 })
                 .collect(),
             sheets: all_tables(result),
+            call_edges: calls::edges(result),
             command: sanitize(&result.command),
             run_dir: result.run_dir.as_deref().map(sanitize),
             timeline,

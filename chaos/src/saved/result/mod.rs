@@ -2,6 +2,7 @@
 
 pub(crate) mod anomalies;
 mod assertions;
+mod calls;
 mod check;
 mod code_coverage;
 mod damage;
@@ -25,6 +26,7 @@ mod violation;
 pub use crate::check::spec::titled;
 pub use crate::check::spec::{CheckId, ReasonCode, check_title};
 pub use assertions::{AssertionKind, AssertionRow, AssertionStatus};
+pub use calls::{CallCount, CallPeriod, CallRow};
 pub use check::Conclusion;
 pub use code_coverage::{
     CodeCoverage, CodeHit, CodeOrigin, CodeSummary, FunctionCoverage, ProgramCoverage, ProgramRun,

@@ -79,6 +79,9 @@ pub struct RunResult {
     /// found a different value is not an error.
     #[serde(default)]
     pub errors: Vec<ErrorRow>,
+    /// The observed calls, those with failures first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<super::CallRow>,
     /// The directory with the history, the result and the node logs, if they were saved.
     pub run_dir: Option<String>,
     /// The command that reproduces the run.
@@ -494,6 +497,7 @@ impl RunResult {
         self.faults.clear();
         self.windows.clear();
         self.clients.clear();
+        self.calls.clear();
         self.checks.clear();
         self.key_events.clear();
         self
@@ -526,6 +530,7 @@ impl RunResult {
             windows: Vec::new(),
             clients: Vec::new(),
             errors: Vec::new(),
+            calls: Vec::new(),
             run_dir: None,
             command: command.to_string(),
             world: ExecutionMode::default(),

@@ -75,6 +75,7 @@ showHeader();
 showKeyEvents();
 showLog();
 showViolations();
+showCalls();
 showTables();
 showPlan();
 listenToTheme();
