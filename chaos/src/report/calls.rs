@@ -134,27 +134,18 @@ fn examples(items: impl IntoIterator<Item = String>) -> Option<String> {
 
 /// The notes on streams that a decoder could not follow, and for a pass, on a load whose responses have no known meaning.
 pub(super) fn notes(result: &RunResult) -> impl Iterator<Item = String> {
-    let answered = || {
-        result
-            .calls
-            .iter()
-            .filter(|row| row.count(CallOutcome::Answered) > 0)
-    };
-    let undecoded = answered().filter(|row| row.level == CallLevel::Request);
-    let undecoded = undecoded.chain(
-        result
-            .calls
-            .iter()
-            .filter(|row| row.level == CallLevel::Undecoded),
-    );
+    let undecoded = result.calls.iter().filter(|row| is_undecoded(row));
     let streams = BTreeSet::from_iter(
         undecoded.map(|row| format!("from {} to {}", row.caller, address(row))),
     );
     let undecoded = examples(streams).map(|streams| {
         format!("note: some streams {streams} could not be decoded, so their calls are only answered or not, and errors do not show")
     });
-    let opaque = answered().filter(|row| {
-        result.passed() && row.origin == CallOrigin::Load && row.level == CallLevel::Turn
+    let opaque = result.calls.iter().filter(|row| {
+        row.count(CallOutcome::Answered) > 0
+            && result.passed()
+            && row.origin == CallOrigin::Load
+            && row.level == CallLevel::Turn
     });
     let opaque = examples(BTreeSet::from_iter(opaque.map(address))).map(|addresses| {
         format!(
@@ -162,6 +153,13 @@ pub(super) fn notes(result: &RunResult) -> impl Iterator<Item = String> {
         )
     });
     undecoded.into_iter().chain(opaque)
+}
+
+/// Whether a decoder gave up before these calls, or in a response. A response that its caller abandoned is also only answered, but has no code.
+fn is_undecoded(row: &CallRow) -> bool {
+    let mut counts = row.periods().into_iter().flat_map(|period| &period.counts);
+    row.level == CallLevel::Undecoded
+        || counts.any(|calls| calls.outcome == CallOutcome::Answered && calls.code.is_some())
 }
 
 /// An arrow of the diagram that shows who calls whom.
@@ -298,9 +296,18 @@ mod tests {
             notes(CallLevel::Request, CallOutcome::Succeeded, Verdict::Pass),
             ""
         );
-        for level in [CallLevel::Undecoded, CallLevel::Request] {
+        assert_eq!(
+            notes(CallLevel::Request, CallOutcome::Answered, Verdict::Pass),
+            ""
+        );
+        let mut garbled = row("GET /", CallLevel::Request, CallOutcome::Succeeded);
+        garbled.after = period(&[(CallOutcome::Answered, Some("undecoded"), 1)]);
+        for row in [
+            garbled,
+            row("turn :80", CallLevel::Undecoded, CallOutcome::Failed),
+        ] {
             assert!(
-                notes(level, CallOutcome::Answered, Verdict::Violated)
+                String::from_iter(super::notes(&passed(vec![row])))
                     .contains("from load to app:80 could not be decoded")
             );
         }

@@ -114,7 +114,8 @@ fn take_turn(direction: Direction, name: &Name, ledger: &mut Ledger) {
         // Several calls wait only after a decoder has given up.
         Direction::Response => {
             while ledger.is_waiting() {
-                ledger.respond(Reply::Opaque, None);
+                let code = (*name == Name::Undecoded).then(|| "undecoded".to_owned());
+                ledger.respond(Reply::Opaque, code);
             }
         }
     }

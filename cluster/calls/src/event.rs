@@ -22,7 +22,8 @@ pub enum Event {
     Response {
         id: u64,
         reply: Reply,
-        /// The status or error code, such as `503`, `40001` or `NOSCRIPT`. A success has none.
+        /// The status or error code, such as `503`, `40001` or `NOSCRIPT`. A success has none, and an opaque reply has one only if a
+        /// decoder has given up.
         code: Option<String>,
     },
 }
