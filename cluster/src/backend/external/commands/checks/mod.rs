@@ -14,7 +14,7 @@ mod symptom;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use paxosctl_engine::saved::record::{CallOrigin, CommandFailure, Fact, FailureKind};
+use paxosctl_engine::saved::record::{CommandFailure, Fact, FailureKind};
 use paxosctl_engine::system::{CommandRole, SHARED_DIR};
 use paxosctl_hosts::short_dir;
 use paxosctl_text::sanitize;
@@ -249,18 +249,9 @@ impl Commands {
         let is_review = entry.early_violation().is_some();
         entry.tally.has_final_attempt |= !is_review;
         self.checks.activity = self.activity(index, nodes);
-        self.set_origin(index, CallOrigin::Check, nodes);
         self.launch(index, final_attempt(), nodes, journal);
         if is_review && let Some(execution) = self.running.first_mut() {
             execution.cut_at = Some(execution.began + REVIEW_TIMEOUT);
-        }
-    }
-
-    /// Sets the origin of the calls from a check's host, which the load also uses. The calls of a node keep their origin.
-    fn set_origin(&self, index: usize, origin: CallOrigin, nodes: &Nodes) {
-        let name = &self.entries[index].place.host;
-        if self.hosts.iter().any(|host| host.name == *name) {
-            nodes.calls().set_origin(name, origin);
         }
     }
 
@@ -294,7 +285,6 @@ impl Commands {
         journal: &mut Journal,
     ) {
         let (index, now) = (ended.entry, monotonic());
-        self.set_origin(index, CallOrigin::Load, nodes);
         let result = match failure.as_ref().map(|failure| failure.kind) {
             None => AttemptResult::Success,
             Some(FailureKind::Violation) => AttemptResult::Failure,
