@@ -48,12 +48,7 @@ impl Conversation {
 
     /// Falls to turns, because bytes of a stream were missed.
     pub fn give_up(&mut self) {
-        let name = match &self.level {
-            Level::Turns(name) => name.clone(),
-            Level::Silent | Level::Detecting(..) | Level::TlsHello => Name::Turn,
-            _ => Name::Undecoded,
-        };
-        self.level = Level::Turns(name);
+        self.level = Level::Turns(Name::Undecoded);
     }
 
     fn read(&mut self, direction: Direction, bytes: &[u8]) {
