@@ -2,7 +2,7 @@
 
 use crate::event::{Direction, Event, Name, Reply};
 use crate::ledger::{Handover, Ledger};
-use crate::{http, mysql, postgres, redis};
+use crate::{http, mysql, postgres, redis, tls};
 
 /// Reads the two byte streams of a connection, each in order and without duplicates.
 #[derive(Debug, Default)]
@@ -21,8 +21,7 @@ enum Level {
     Postgres(Box<postgres::Decoder>),
     Redis(Box<redis::Decoder>),
     MySql(Box<mysql::Decoder>),
-    /// The first turn of TLS, which is a login.
-    TlsHello,
+    Tls(tls::Decoder),
     /// Each run of bytes from the caller is a request with this name, and the callee's next byte is its response.
     Turns(Name),
 }
@@ -68,22 +67,18 @@ impl Conversation {
             Level::Postgres(decoder) => decoder.push(direction, bytes, ledger),
             Level::Redis(decoder) => decoder.push(direction, bytes, ledger),
             Level::MySql(decoder) => decoder.push(direction, bytes, ledger),
-            Level::TlsHello if direction == Direction::Response && ledger.is_waiting() => {
-                ledger.respond(Reply::Success, None);
-                Err(Handover::Upgrade)
-            }
-            Level::TlsHello => return take_turn(direction, &Name::Login, ledger),
+            Level::Tls(decoder) => decoder.push(direction, bytes, ledger),
             Level::Turns(name) => return take_turn(direction, name, ledger),
         };
-        if let Err(handover) = result {
-            self.level = match handover {
-                Handover::Tls => Level::TlsHello,
-                Handover::Upgrade => Level::Turns(Name::Turn),
-                Handover::Undecodable => Level::Turns(Name::Undecoded),
-            };
-            // The bytes that ended the decoding belong to the first turn.
-            self.read(direction, bytes);
-        }
+        // Turns have no framing, so the whole piece that ended the decoding counts for the first.
+        let (level, unread) = match result {
+            Ok(()) => return,
+            Err(Handover::Tls { unread }) => (Level::Tls(Default::default()), unread),
+            Err(Handover::Upgrade) => (Level::Turns(Name::Turn), bytes.len()),
+            Err(Handover::Undecodable) => (Level::Turns(Name::Undecoded), bytes.len()),
+        };
+        self.level = level;
+        self.read(direction, &bytes[bytes.len() - unread..]);
     }
 
     /// Detects the protocol by `opening` and the `bytes` that follow it.
@@ -125,7 +120,7 @@ fn detect(direction: Direction, opening: &[u8]) -> Option<Level> {
             (http::opens, || Level::Http(Default::default())),
             (postgres::opens, || Level::Postgres(Default::default())),
             (redis::opens, || Level::Redis(Default::default())),
-            (opens_tls, || Level::TlsHello),
+            (tls::opens, || Level::Tls(Default::default())),
         ],
         Direction::Response => &[(mysql::opens, || Level::MySql(Default::default()))],
     };
@@ -138,9 +133,4 @@ fn detect(direction: Direction, opening: &[u8]) -> Option<Level> {
         }
     }
     is_decided.then_some(Level::Turns(Name::Turn))
-}
-
-/// A handshake record of version 3.x (RFC 8446, section 5.1).
-fn opens_tls(opening: &[u8]) -> Option<bool> {
-    Some(*opening.first()? == 0x16 && *opening.get(1)? == 3)
 }

@@ -5,11 +5,11 @@ use crate::event::{Event, Name, Reply};
 /// The most requests that may wait on one connection.
 const MAX_WAITING: usize = 100_000;
 
-/// The reason why a decoder hands its connection to the level of turns.
+/// The reason why a decoder hands its connection to TLS or to the level of turns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Handover {
-    /// A TLS handshake follows.
-    Tls,
+    /// A TLS handshake follows, which starts with the last `unread` bytes of the piece.
+    Tls { unread: usize },
     /// The two sides agreed on a protocol without a decoder.
     Upgrade,
     /// The stream does not follow the protocol, or exceeds a bound.

@@ -16,6 +16,7 @@ mod redis;
 pub mod resp;
 mod sql;
 mod template;
+mod tls;
 
 pub use conversation::Conversation;
 pub use event::{Direction, Event, Name, Reply};

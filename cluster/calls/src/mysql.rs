@@ -114,6 +114,11 @@ impl Decoder {
                 while let Some((header, body)) = self.requests.next(&mut input, MAX_STATEMENT_BYTES)
                 {
                     self.read_request(header, &body, ledger)?;
+                    if self.has(CLIENT_SSL) {
+                        return Err(Handover::Tls {
+                            unread: input.len(),
+                        });
+                    }
                 }
             }
             Direction::Response => {
@@ -142,9 +147,6 @@ impl Decoder {
                 self.capabilities &=
                     u32::from_le_bytes(*body.first_chunk().ok_or(Handover::Undecodable)?);
                 self.phase = Phase::Commands;
-                if self.has(CLIENT_SSL) {
-                    return Err(Handover::Tls);
-                }
             }
             (Phase::Upload, []) => self.phase = Phase::Commands,
             // Only a command has the sequence id 0. Other packets belong to a login.

@@ -149,9 +149,9 @@ impl Decoder {
                     ledger.respond(Reply::Success, None);
                     input = rest;
                 }
-                [b'S' | b'G', ..] => {
+                [b'S' | b'G', rest @ ..] => {
                     ledger.respond(Reply::Success, None);
-                    return Err(Handover::Tls);
+                    return Err(Handover::Tls { unread: rest.len() });
                 }
                 // A server that cannot fork sends an error at once, in the format of protocol 2.
                 [b'E', ..] => {
