@@ -173,9 +173,14 @@ pub(super) struct CallEdge {
     unserved: u64,
 }
 
+/// Leaves out the calls of checks and probes, which reach every server and would hide the system's layers.
 pub(super) fn edges(result: &RunResult) -> Vec<CallEdge> {
     let mut edges = BTreeMap::new();
-    for row in &result.calls {
+    for row in result
+        .calls
+        .iter()
+        .filter(|row| row.origin != CallOrigin::Check)
+    {
         let edge = edges
             .entry((&row.caller, &row.callee))
             .or_insert_with(|| CallEdge {

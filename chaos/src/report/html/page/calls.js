@@ -12,7 +12,7 @@ function svgElement(name, attributes, ...children) {
   return made;
 }
 
-// A breadth-first search. Hosts that the test's programs do not reach start in the first column again.
+// A breadth-first search. A host that the test's programs do not reach stands before its first callee.
 function callColumns(edges) {
   const columns = [], placed = new Set();
   const place = (hosts, depth) => {
@@ -23,7 +23,9 @@ function callColumns(edges) {
     place(edges.filter((edge) => added.includes(edge.caller)).map((edge) => edge.callee), depth + 1);
   };
   place(edges.filter((edge) => edge.is_entry).map((edge) => edge.caller), 0);
-  edges.forEach((edge) => place([edge.caller], 0));
+  for (const { caller, callee } of edges) {
+    place([caller], Math.max(columns.findIndex((hosts) => hosts.includes(callee)) - 1, 0));
+  }
   return columns;
 }
 
@@ -52,7 +54,7 @@ function showCalls() {
   const boxWidth = 24 + 8 * Math.max(...columns.flat().map((host) => host.length));
   const height = Math.max(...columns.map((hosts) => hosts.length)) * (boxHeight + rowGap);
   const places = new Map(columns.flatMap((hosts, column) => hosts.map((host, row) =>
-    [host, { x: margin + column * (boxWidth + columnGap), y: height * (row + 0.5) / hosts.length }])));
+    [host, { x: margin + column * (boxWidth + columnGap), y: height * (row + 0.5) / hosts.length, rows: hosts.length }])));
   const arrows = [], labels = [];
   for (const edge of edges) {
     const [from, to] = [places.get(edge.caller), places.get(edge.callee)];
@@ -64,7 +66,8 @@ function showCalls() {
       svgElement("path", { d: `M${points[0]} C${points.slice(1).join(" ")}` }),
       svgElement("polygon", { points: `${tipX},${tipY} ${baseX},${tipY - 4} ${baseX},${tipY + 4}` })));
     if (edges.length <= MAX_LABELLED_CALL_EDGES && from.x !== to.x) {
-      const [x, y] = pointOnCurve(points, 0.68);
+      // The arrows are further apart near the longer column.
+      const [x, y] = pointOnCurve(points, from.rows > to.rows ? 0.3 : 0.7);
       labels.push(svgElement("text", { class: `label ${tone}`, x, y }, label));
     }
   }
