@@ -353,7 +353,7 @@ fn every_property_test_is_seeded() {
 }
 
 /// The modules of `chaos` in layer order: each may use only earlier modules.
-const MODULES: [&str; 27] = [
+const MODULES: [&str; 28] = [
     "spec",
     "rss",
     "wilson",
@@ -370,6 +370,7 @@ const MODULES: [&str; 27] = [
     "under_test",
     "history",
     "result",
+    "load_calls",
     "report",
     "schedule",
     "run",
