@@ -381,6 +381,7 @@ impl Commands {
             self.loads[turn.load].end_turn(turn.session, outcome, now);
         }
         let stage = self.stage;
+        let is_early = self.may_end_early(index) && now < origin + self.planned_end;
         let entry = &mut self.entries[index];
         if let Some(transcript) = transcript {
             let status = failure.as_ref().map_or("exit 0", |failure| &failure.status);
@@ -426,7 +427,7 @@ impl Commands {
         let Some(failure) = failure else {
             entry.tally.successes += 1;
             entry.tally.has_final_success |= is_recovering && entry.role().is_load();
-            entry.is_done |= !entry.role().is_continuous();
+            entry.is_done |= !entry.role().is_continuous() && !is_early;
             return;
         };
         let is_decisive = failure.is_decisive();
