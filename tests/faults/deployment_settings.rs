@@ -163,6 +163,12 @@ fn the_except_clauses_of_a_script_decide_whether_its_exit_is_a_crash() {
         (refused, "except KeyError: exit('no key')".into(), "", abort),
         (
             refused,
+            "except ConnectionError: logging.exception('lost it'); exit(1)".into(),
+            "",
+            None,
+        ),
+        (
+            refused,
             format!("except ConnectionError: {print}; exit(1)"),
             "",
             unclear,

@@ -149,6 +149,7 @@ impl Chain {
                     .find_map(|word| word.parse().ok())?,
                 source: self.catching_source.clone(),
                 exception: self.raised.clone(),
+                line_above: String::new(),
             })
         } else {
             return None;
@@ -196,7 +197,11 @@ fn last_chain(output: &[String]) -> Option<(usize, Chain)> {
 /// The kind of the last traceback in a process's output, unless a function of the program has caught its exception.
 pub fn last_traceback(output: &[String]) -> Option<PanicKind> {
     let (heading, chain) = last_chain(output)?;
-    Some(chain.panic(heading, std::iter::empty())?.1)
+    let (_, mut kind) = chain.panic(heading, std::iter::empty())?;
+    if let (PanicKind::TopLevel(frame), Some(line)) = (&mut kind, output[..heading].last()) {
+        frame.line_above.clone_from(line);
+    }
+    Some(kind)
 }
 
 /// Indents the lines after the last exception of an output, as the rest of its message. A history stores only the lines of an exit,

@@ -7,6 +7,7 @@
 const BASE_EXCEPTIONS: [&str; 3] = ["BaseExceptionGroup", "CancelledError", "GeneratorExit"];
 /// The names by which the standard library prints the current exception.
 const PRINTERS: [&str; 4] = ["exception", "exc_info", "print_exc", "traceback"];
+const MIN_MESSAGE_LENGTH: usize = 4;
 
 /// What a script does with an exception. Of several enclosing blocks, the greatest value applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +30,8 @@ pub struct Frame {
     pub(super) source: String,
     /// The class and the message of the traceback's exception.
     pub(super) exception: String,
+    /// The line of output above the traceback, where `logging.exception` puts its message.
+    pub(super) line_above: String,
 }
 
 impl Frame {
@@ -70,11 +73,13 @@ impl Frame {
             let has = |name: &str| words(&body).any(|word| word == name);
             let is_match = classes.is_empty() || classes.iter().any(|name| self.is_instance(name));
             let always_raises = has("raise") && !has("exit") && !has("_exit");
-            handling = handling.max(if is_match && !has("raise") {
+            let prints = PRINTERS.into_iter().any(has) && !always_raises;
+            let has_logged = prints && messages(&body).any(|text| self.line_above.contains(text));
+            handling = handling.max(if (is_match && !has("raise")) || has_logged {
                 Handling::Caught
             } else if classes == ["KeyboardInterrupt"] {
                 Handling::Uncaught
-            } else if PRINTERS.into_iter().any(has) && !always_raises {
+            } else if prints {
                 Handling::MaybeLogged
             } else {
                 Handling::Unknown
@@ -116,6 +121,13 @@ fn except_clauses(lines: &[&str], depth: usize) -> Vec<String> {
         }
     }
     clauses
+}
+
+/// The parts of the string literals in `code` that no formatting changes, if they are long enough to be recognized.
+fn messages(code: &str) -> impl Iterator<Item = &str> {
+    let literals = code.split(['"', '\'']).skip(1).step_by(2);
+    let starts = literals.filter_map(|literal| literal.split(['%', '{']).next());
+    starts.filter(|start| start.trim().len() >= MIN_MESSAGE_LENGTH)
 }
 
 fn starts_statement(line: &str) -> bool {
