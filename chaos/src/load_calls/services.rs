@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Calls, LoadCalls};
 use crate::saved::record::{ErrorCount, LostService};
+use crate::system::Layout;
 
 /// A name must have succeeded this often to be a service. One success may have used up its input.
 const MIN_SUCCESSES: u64 = 2;
@@ -31,6 +32,8 @@ pub struct Survey {
     pub lost: Vec<LostService>,
     /// The servers that must serve again, and that the load no longer calls.
     pub uncalled: Vec<String>,
+    /// The failing servers that count as former leaders, although their successors were not asked early.
+    pub replaced: Vec<String>,
     /// Whether the load is likely to call a service that has not been seen since the recovery.
     pub expects_calls: bool,
 }
@@ -63,6 +66,9 @@ struct Surveyor<'l, 'a> {
     closing: Closing,
     /// The time for which the load has made calls since the recovery.
     calling_us: u64,
+    layout: &'l Layout,
+    /// The servers without early calls.
+    unseen: BTreeSet<&'a str>,
 }
 
 impl Track<'_> {
@@ -73,14 +79,21 @@ impl Track<'_> {
 
 impl<'a> LoadCalls<'a> {
     /// `is_member` says whether a callee still has to serve.
-    pub fn survey(&self, mut closing: Closing, is_member: impl Fn(&str) -> bool) -> Survey {
+    pub fn survey(
+        &self,
+        mut closing: Closing,
+        layout: &Layout,
+        is_member: impl Fn(&str) -> bool,
+    ) -> Survey {
         closing.recovered_us = closing.recovered_us.max(self.early_until_us);
         let later = self
             .iter()
             .filter(|calls| calls.batch.last_end_us >= closing.recovered_us);
         let mut ends_us = later.map(|calls| calls.batch.last_end_us);
         let first_us = ends_us.next().unwrap_or(0);
-        let surveyor = Surveyor {
+        let mut surveyor = Surveyor {
+            layout,
+            unseen: BTreeSet::new(),
             load: self,
             closing,
             calling_us: ends_us
@@ -96,6 +109,8 @@ impl<'a> LoadCalls<'a> {
                 surveyor.add(name.entry(&calls.kind.callee).or_default(), calls);
             }
         }
+        let unseen = servers.iter().filter(|(_, track)| track.early_us.is_none());
+        surveyor.unseen = unseen.map(|(server, _)| *server).collect();
         surveyor.survey(&servers, &names)
     }
 }
@@ -178,12 +193,22 @@ impl<'a> Surveyor<'_, 'a> {
         survey.lost.extend(self.shortfall(None, &servers));
         let lost_servers =
             BTreeSet::from_iter(survey.lost.iter().flat_map(|lost| lost.servers.clone()));
-        for (server, track, _) in missing(&servers).filter(|member| member.2 == State::Uncalled) {
+        for (server, track, _) in self
+            .missing(&servers)
+            .into_iter()
+            .filter(|member| member.2 == State::Uncalled)
+        {
             if self.is_awaited(track) {
                 survey.expects_calls = true;
             } else {
                 survey.uncalled.push(server.to_owned());
             }
+        }
+        if survey.lost.is_empty() && servers.iter().any(|member| self.is_newly_serving(member)) {
+            let failing = servers
+                .iter()
+                .filter(|member| member.2 == State::Failing && member.1.has_worked());
+            survey.replaced = failing.map(|member| member.0.to_owned()).collect();
         }
         let mut by_server: BTreeMap<&str, Vec<Member>> = BTreeMap::new();
         for (name, tracks) in names {
@@ -214,11 +239,43 @@ impl<'a> Surveyor<'_, 'a> {
         survey
     }
 
+    fn is_newly_serving(&self, member: &Member) -> bool {
+        member.2 == State::Serving && self.unseen.contains(member.0)
+    }
+
+    /// The members that must serve: those that did early, and those that only were not asked. A server is no new leader if two of its
+    /// peers have served side by side.
+    fn due_count(&self, members: &[Member]) -> usize {
+        let working = || members.iter().filter(|member| member.1.has_worked());
+        let has_equal_peers = |member: &&Member| {
+            let group = self.layout.group_of(member.0);
+            group.is_some_and(|group| working().filter(|peer| group.contains(peer.0)).count() > 1)
+        };
+        let newcomers = members
+            .iter()
+            .filter(|member| self.is_newly_serving(member));
+        working().count() + newcomers.filter(has_equal_peers).count()
+    }
+
+    /// The members that served early and do not now, unless others have taken their place.
+    fn missing<'t>(&self, members: &[Member<'t, 'a>]) -> Vec<Member<'t, 'a>> {
+        let serving = members.iter().filter(|member| member.2 == State::Serving);
+        if serving.count() >= self.due_count(members) {
+            return Vec::new();
+        }
+        Vec::from_iter(
+            members
+                .iter()
+                .copied()
+                .filter(|member| member.1.has_worked() && member.2 != State::Serving),
+        )
+    }
+
     /// The loss, if too few members serve even if all uncalled ones still would.
     fn shortfall(&self, name: Option<&str>, members: &[Member<'_, 'a>]) -> Option<LostService> {
         let in_state = |state| members.iter().filter(move |member| member.2 == state);
         let uncalled = in_state(State::Uncalled).filter(|member| member.1.has_worked());
-        let (serving, due) = (in_state(State::Serving).count(), due_count(members));
+        let (serving, due) = (in_state(State::Serving).count(), self.due_count(members));
         let has_succeeded = members.iter().any(|member| member.1.successes > 0);
         if !has_succeeded || (serving > 0 && serving + uncalled.count() >= due) {
             return None;
@@ -300,19 +357,4 @@ impl<'a> Surveyor<'_, 'a> {
                 .all(|calls| calls.batch.started_us < recovered_us),
         })
     }
-}
-
-fn due_count(members: &[Member]) -> usize {
-    members
-        .iter()
-        .filter(|member| member.1.has_worked())
-        .count()
-}
-
-/// The members that served early and do not now, unless others have taken their place.
-fn missing<'m, 't, 'a>(members: &'m [Member<'t, 'a>]) -> impl Iterator<Item = Member<'t, 'a>> + 'm {
-    let serving = members.iter().filter(|member| member.2 == State::Serving);
-    let is_short = serving.count() < due_count(members);
-    let members = members.iter().copied();
-    members.filter(move |member| is_short && member.1.has_worked() && member.2 != State::Serving)
 }

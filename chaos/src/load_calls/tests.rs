@@ -53,7 +53,13 @@ fn survey(script: &str) -> String {
         began_us: 5_000_000,
     };
     let load = LoadCalls::new(&log, Some(2_000_000), closing.began_us).unwrap();
-    let survey = load.survey(closing, |server| server != "removed");
+    let text =
+        "version: 1\nname: kv\nservers: {start: kv, ready: {tcp: 1}}\nclients: {speaks: lines}";
+    let description = crate::plan::parse_description("kv.yaml".as_ref(), text);
+    let layout = description
+        .unwrap_or_else(|errors| panic!("{errors}"))
+        .layout(3);
+    let survey = load.survey(closing, &layout, |server| server != "removed");
     let lost = survey.lost.iter().map(|lost| {
         let partial = if lost.is_partial { "%" } else { "" };
         format!(
@@ -119,6 +125,10 @@ fn servers_are_counted_since_the_leader_may_change() {
             "@s1",
         ),
         ("0..2000 s1 a 200; 0..9000 s2 a 200", "?s1"),
+        (
+            "0..2000 s1 a 200; 2000..9000 s1 a 500; 0..9000 s2 a 200; 2000..9000 s3 a 200",
+            "@s1",
+        ),
         ("0..2000 s1 a 200; 2000..9000 s2 a 200", ""),
         ("0..2000 s1 a 200; 2000..9000 s2 a 500", "@s2 ?s1"),
         (

@@ -222,9 +222,15 @@ pub(super) fn notes(context: &Context) -> Vec<String> {
             notes.push(format!("{}; {cause}", describe(context, lost)));
         }
     }
-    if !services.uncalled.is_empty() {
+    if !services.replaced.is_empty() {
         notes.push(format!(
-            "the load did not call {} after the faults, so a failure there would not show; give the load a list of addresses, such as {{servers:8080}}",
+            "the calls to {} keep failing, which counts as a change of the leader, since the server that serves now was not called before the first fault; start the faults later to compare them",
+            sanitize(&services.replaced.join(", "))
+        ));
+    }
+    if !services.uncalled.is_empty() && !context.injections.is_empty() {
+        notes.push(format!(
+            "the load did not call {} after the faults, so a failure there would not show; paxosctl can direct a load to a server only if it uses every address of a list such as {{servers:8080}}",
             sanitize(&services.uncalled.join(", "))
         ));
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use paxosctl_engine::load_calls::{Closing, LoadCalls, Survey};
 use paxosctl_engine::saved::history::micros;
-use paxosctl_engine::saved::record::LoadServices;
+use paxosctl_engine::saved::record::{CallOrigin, LoadServices};
 use paxosctl_engine::system::TestCommand;
 
 use crate::backend::external::journal::Journal;
@@ -30,6 +30,8 @@ pub(super) struct Services {
     /// The servers that are yet to be asked before the first fault. `None` until the roll call has been planned.
     roll_call: Option<Vec<usize>>,
     survey: Survey,
+    /// The narrowable servers that no call has reached.
+    never_called: Vec<String>,
     surveyed_at: Option<Duration>,
     closing_us: Option<u64>,
     /// The servers that the load has passed over and that have not served since, each with its number of narrowed executions.
@@ -122,10 +124,24 @@ impl Services {
         };
         let log = nodes.calls().log(now_us).unwrap_or_default();
         let load = LoadCalls::new(&log, faults.first.map(since_start), closing.began_us);
-        let survey = load.map(|load| load.survey(closing, |callee| !nodes.is_absent(callee)));
+        let survey = load.map(|load| {
+            load.survey(closing, &nodes.map().layout, |callee| {
+                !nodes.is_absent(callee)
+            })
+        });
         self.survey = survey.unwrap_or_default();
+        let called = BTreeSet::from_iter(
+            log.kinds
+                .iter()
+                .filter(|kind| kind.origin == CallOrigin::Load)
+                .map(|kind| &kind.callee),
+        );
+        self.never_called.clear();
         for &server in &self.narrowable {
             let name = &nodes.server(server).name;
+            if !called.is_empty() && !called.contains(name) && !nodes.is_absent(name) {
+                self.never_called.push(name.clone());
+            }
             let is_lost = (self.survey.lost.iter())
                 .any(|lost| lost.name.is_none() && lost.servers.contains(name));
             if is_lost {
@@ -197,7 +213,8 @@ impl Services {
     pub fn conclude(&self, was_late: bool, journal: &Journal) -> LoadServices {
         LoadServices {
             lost: self.survey.lost.clone(),
-            uncalled: self.survey.uncalled.clone(),
+            uncalled: [&self.survey.uncalled[..], &self.never_called].concat(),
+            replaced: self.survey.replaced.clone(),
             was_late,
             ended_us: journal.now_us(),
         }
