@@ -1,6 +1,7 @@
 //! Workloads and their checkers, on real servers and on saved histories.
 
 mod availability;
+mod call_counts;
 mod call_owners;
 mod closing_phase;
 mod commands;

@@ -11,14 +11,12 @@ use crate::event::{Direction, Event, Name, Reply};
 const GOODBYE_US: u64 = 200_000;
 /// A connection that is idle for longer before its first request was opened ahead of need, so no call waited for it.
 const MAX_SETUP_IDLE_US: u64 = 1_000_000;
-/// The calls that wait on one connection. Further requests are not counted.
-const MAX_WAITING: usize = 1 << 16;
 
 #[derive(Debug)]
 pub(super) struct Requests {
     conversation: Conversation,
     events: Vec<Event>,
-    /// In the order of their ids.
+    /// In the order of their ids. The conversation bounds their number.
     waiting: VecDeque<Request>,
     /// The start and the end of connecting and logging in, until the first request.
     setup: Option<(u64, u64)>,
@@ -80,16 +78,14 @@ impl Requests {
         if name != Name::Login {
             self.setup = None;
         }
-        if self.waiting.len() < MAX_WAITING {
-            self.waiting.push_back(Request {
-                id,
-                name,
-                is_write,
-                started_us: now_us.saturating_sub(setup_us),
-                sent_us: now_us,
-                response_began_us: None,
-            });
-        }
+        self.waiting.push_back(Request {
+            id,
+            name,
+            is_write,
+            started_us: now_us.saturating_sub(setup_us),
+            sent_us: now_us,
+            response_began_us: None,
+        });
     }
 
     fn position(&self, id: u64) -> Option<usize> {

@@ -339,6 +339,8 @@ fn connections_are_bounded() {
 }
 
 proptest! {
+    #![proptest_config(test_settings::seeded(256))]
+
     /// Overlapping pieces arrive in any order, and then each byte is retransmitted.
     #[test]
     fn stream_yields_each_byte_once_and_in_order(
