@@ -41,7 +41,7 @@ pub use symbols::with_inlined;
 pub const PRIVATE_DIR: &str = "/dev/shm";
 
 /// Increases with each release whose emulation changes executions.
-pub const EMULATION_VERSION: u32 = 6;
+pub const EMULATION_VERSION: u32 = 7;
 
 /// The parameters of one simulation.
 #[derive(Debug, Default)]
