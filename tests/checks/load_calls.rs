@@ -14,7 +14,7 @@ exec redis-server --protected-mode no --save '' --min-replicas-to-write $needed\
     workdir.write_script("start", &start);
     workdir.write_script("load", &format!("#!/bin/sh\n{script}\n"));
     let description = format!(
-        "servers: {{count: 2, start: ./start, ready: {{tcp: 6379}}}}\nload: ./load {arguments}\nchecks: 'true'"
+        "servers: {{count: 2, start: ./start, ready: {{tcp: 6379}}}}\nload: {{run: '{{here}}/load {arguments}'}}\nchecks: 'true'"
     );
     let traffic = "traffic: [{at: 0s, for: 2s, load: {clients: 2, rate: 30/s}}]";
     run_description(&workdir, &description, &format!("{traffic}\n{KILL}"))
@@ -33,6 +33,12 @@ fn assert_only_the_broken_server_violates(script: &str, arguments: &str) -> Outp
 fn a_script_that_fails_over_hides_no_broken_server() {
     let script = "for s in $(echo $1 | tr , ' '); do redis-cli -e -u redis://$s incr n && exit; done; exit 1";
     assert_only_the_broken_server_violates(script, "{servers:6379}");
+}
+
+#[apply(costly!)]
+#[apply(simulated!)]
+fn a_load_inside_a_node_is_judged_by_its_calls_to_other_nodes() {
+    assert_only_the_broken_server_violates("redis-cli -h $1 incr n", "{s1.ip}', in: 's2");
 }
 
 #[apply(costly!)]

@@ -132,6 +132,7 @@ mod tests {
     fn calls_are_summed_by_period_with_failures_first() {
         use CallOutcome::{Failed, Succeeded};
         let kind = |(name, outcome): (&str, _)| CallKind {
+            may_block: false,
             origin: CallOrigin::Load,
             caller: "load".into(),
             callee: "app".into(),

@@ -150,7 +150,7 @@ impl<'a> LoadCalls<'a> {
             .sum();
         match calls.kind.level {
             CallLevel::Connection => true,
-            CallLevel::Request => answered > waited,
+            CallLevel::Request => answered > waited && !calls.kind.may_block,
             CallLevel::Turn | CallLevel::Undecoded => {
                 answered >= ANSWERED_TURNS_PER_WAIT * waited.max(1)
             }

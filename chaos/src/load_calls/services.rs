@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Calls, LoadCalls};
-use crate::saved::record::{ErrorCount, LostService};
+use crate::saved::record::{CallOutcome, ErrorCount, LostService};
 use crate::system::Layout;
 
 /// A name must have succeeded this often to be a service. One success may have used up its input.
@@ -180,7 +180,11 @@ impl<'a> Surveyor<'_, 'a> {
             return false;
         };
         let interval_us = last_us.saturating_sub(first_us) / (track.early.operations - 1);
-        self.calling_us < AWAITED_INTERVALS * interval_us
+        let is_held = track
+            .later
+            .iter()
+            .any(|calls| calls.kind.outcome == CallOutcome::Unanswered && calls.kind.may_block);
+        !is_held && self.calling_us < AWAITED_INTERVALS * interval_us
     }
 
     fn survey(

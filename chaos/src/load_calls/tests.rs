@@ -37,6 +37,7 @@ pub(crate) fn log(script: &str) -> CallLog {
             level,
             name: words[2].into(),
             is_write: true,
+            may_block: words[2] == "BLPOP",
             outcome,
             code: Some(words[3].into()),
         });
@@ -89,6 +90,10 @@ fn a_service_is_lost_only_if_it_worked_and_keeps_failing() {
             "",
         ),
         ("0..2000 s1 a 200; 2000..9000 s1 a 409", ""),
+        (
+            "0..2000 s1 BLPOP 200; 3000..3001 s1 BLPOP hang 1 6000",
+            "?s1",
+        ),
         ("0..4500 s1 a 200; 4500..4600 s1 a hang 100 50", ""),
         (
             "0..9000 s1 a 200; 0..2000 s1 b 200 500; 2000..9000 s1 b 500 500",

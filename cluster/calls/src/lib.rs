@@ -23,4 +23,5 @@ pub use event::{Direction, Event, Name, Reply};
 pub use names::{NameId, Names};
 
 mod tracker;
+pub use redis::may_block;
 pub use tracker::{Call, End, Segment, Subject, Tracker};

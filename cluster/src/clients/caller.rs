@@ -6,11 +6,14 @@ use std::fmt;
 pub(crate) const CALLER_ENV: &str = "PAXOSCTL_CALLER";
 
 const CHECK: &str = "check";
+const LOAD: &str = "load";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caller {
     /// A command that is no load.
     Check,
+    /// A load command inside a node.
+    Load,
     /// The command of the write with this id, whose success no matcher proves.
     Write(u64),
 }
@@ -24,6 +27,7 @@ impl Caller {
         })?;
         match str::from_utf8(value).ok()? {
             CHECK => Some(Caller::Check),
+            LOAD => Some(Caller::Load),
             id => id.parse().ok().map(Caller::Write),
         }
     }
@@ -33,6 +37,7 @@ impl fmt::Display for Caller {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         match self {
             Caller::Check => f.write_str(CHECK),
+            Caller::Load => f.write_str(LOAD),
             Caller::Write(id) => write!(f, "{id}"),
         }
     }

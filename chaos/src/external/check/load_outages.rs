@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use paxosctl_judge::workloads::{NO_SERVER, OpKind, Operation};
 use paxosctl_text::sanitize;
 
+use super::commands::summary;
 use super::context::Context;
 use super::error_rate::MAX_CHARS;
 use super::load_limits::PromptErrors;
@@ -123,7 +124,10 @@ impl Collector<'_> {
 
     /// If the calls are seen, they show the waits, and a command's failure is an instant.
     fn add_commands(&self, context: &Context, runs: &[&Operation], scopes: &mut Vec<Scope>) {
-        let (are_calls_seen, prompt) = (context.load_calls.is_some(), PromptErrors::new(context));
+        // A load inside a node may also call that node.
+        let are_calls_seen = context.load_calls.is_some()
+            && summary(context).is_some_and(|summary| summary.is_traffic_observed);
+        let prompt = PromptErrors::new(context);
         let (mut whole, mut commands) = (Series::default(), BTreeMap::<_, Series>::new());
         for run in runs {
             let (command, to_us) = (commands.entry(run.key).or_default(), end_us(context, run));

@@ -212,7 +212,7 @@ pub(super) fn notes(context: &Context) -> Vec<String> {
         summary.template.is_some() || summary.tallies.iter().any(|tally| tally.role.is_load())
     });
     if has_load && context.circumstances.calls.is_some() && context.load_calls.is_none() {
-        notes.push("no call of the load was seen, as with UDP or inside a node, so it was judged only by its commands' failures and timeouts".to_owned());
+        notes.push("no call of the load was seen, as with UDP or within one sandbox, so it was judged only by its commands' failures and timeouts".to_owned());
     }
     let Some(services) = services(context) else {
         return notes;

@@ -161,6 +161,7 @@ mod tests {
         let mut log = CallLog::default();
         for (index, (origin, name)) in (0..).zip(of_load.chain(of_check)) {
             log.kinds.push(CallKind {
+                may_block: false,
                 origin,
                 caller: "load1".to_owned(),
                 callee: "s1".to_owned(),

@@ -31,6 +31,7 @@ fn run(history: &str, calls: &str, expect: &str) -> SyntheticRun {
             has_final_attempt: false,
             last_failure: None,
         }],
+        is_traffic_observed: true,
         services: Some(LoadServices::default()),
         ..CommandSummary::default()
     }));

@@ -25,6 +25,9 @@ pub struct CallKind {
     pub name: String,
     /// Whether the request may change the callee's data. Only a decoded request can say so.
     pub is_write: bool,
+    /// Whether the protocol lets a correct callee hold the request for any time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_block: bool,
     pub outcome: CallOutcome,
     /// The status or error code, such as `503`, `40001` or `NOSCRIPT`, or the end of the connection, such as `reset`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -35,13 +38,13 @@ pub struct CallKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CallOrigin {
-    /// A load command or a template's driver, in a sandbox of the commands. Only these calls are judged.
+    /// A load command or a template's driver. Only these calls are judged.
     Load,
     /// A client process.
     Client,
     /// A check, or any other command that is no load.
     Check,
-    /// A server or a sidecar, and whatever runs inside it.
+    /// A server or a sidecar, and whatever runs inside it but a load.
     Node,
 }
 

@@ -13,6 +13,23 @@ use responses::Responses;
 /// The bytes that are read of a string.
 const MAX_STRING_BYTES: usize = 128;
 
+/// Whether the request with this name may wait for data that never arrives, as a consumer of an empty queue does.
+pub fn may_block(name: &str) -> bool {
+    matches!(
+        name,
+        "BLPOP"
+            | "BRPOP"
+            | "BLMPOP"
+            | "BLMOVE"
+            | "BRPOPLPUSH"
+            | "BZPOPMIN"
+            | "BZPOPMAX"
+            | "BZMPOP"
+            | "XREAD"
+            | "XREADGROUP"
+    )
+}
+
 /// An array, or an inline command that few other line protocols have. `GET` also opens HTTP.
 pub(crate) fn opens(opening: &[u8]) -> Option<bool> {
     const OPENINGS: &[&[u8]] = &[

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use paxosctl_calls::{Call, End, Name, NameId, Names, Reply, Subject};
+use paxosctl_calls::{Call, End, Name, NameId, Names, Reply, Subject, may_block};
 use paxosctl_engine::saved::record::{CallKind, CallLevel, CallOrigin, CallOutcome};
 
 use super::batches::Role;
@@ -145,6 +145,7 @@ impl Kinds {
                 Label::Other => OTHER.to_owned(),
             },
             is_write: kind.is_write,
+            may_block: matches!(kind.label, Label::Request(name) if may_block(&self.names.text(name))),
             outcome: kind.outcome,
             code: kind.code.as_deref().map(mask),
         }

@@ -58,6 +58,7 @@ impl Recorder {
             let mut write = None;
             match init_pid.and_then(|pid| find_caller(pid, segment.from.port(), segment.to)) {
                 Some(Caller::Check) => origin = CallOrigin::Check,
+                Some(Caller::Load) => origin = CallOrigin::Load,
                 Some(Caller::Write(id)) => {
                     self.writes.entry((caller, id)).or_default();
                     write = Some(id);

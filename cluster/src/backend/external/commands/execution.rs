@@ -257,6 +257,8 @@ impl Commands {
         }
         if !makes_load(&command.role) {
             env.push((CALLER_ENV.into(), Caller::Check.to_string().into()));
+        } else if !is_own_host {
+            env.push((CALLER_ENV.into(), Caller::Load.to_string().into()));
         }
         let timeout = command.settings.timeout.unwrap_or(match &command.role {
             CommandRole::Load => REPEATED_TIMEOUT,

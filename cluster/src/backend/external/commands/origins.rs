@@ -18,6 +18,13 @@ impl Commands {
     pub(super) fn update_origin(&mut self, entry: usize, is_starting: bool, nodes: &Nodes) {
         let name = &self.entries[entry].place.host;
         let Some(host) = self.hosts.iter_mut().find(|host| host.name == *name) else {
+            if is_starting && makes_load(self.entries[entry].role()) {
+                let init_pid = nodes
+                    .all()
+                    .find(|node| node.name == *name)
+                    .map(|node| node.sandbox.host.init_pid());
+                nodes.calls().set_origin(name, CallOrigin::Node, init_pid);
+            }
             return;
         };
         let is_setup = *self.entries[entry].role() == CommandRole::Setup;
