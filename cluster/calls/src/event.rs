@@ -19,6 +19,8 @@ pub enum Event {
     },
     /// The first byte of a response whose reply is not yet known.
     ResponseBegan { id: u64 },
+    /// Those bytes have turned out to be no response.
+    ResponseRetracted { id: u64 },
     Response {
         id: u64,
         reply: Reply,

@@ -65,6 +65,18 @@ impl Ledger {
         }
     }
 
+    pub fn has_begun(&self) -> bool {
+        self.progress != Progress::Silent
+    }
+
+    /// Notes that the bytes which [`Ledger::begin`] took for a response were none.
+    pub fn retract(&mut self) {
+        if std::mem::take(&mut self.progress) == Progress::Announced {
+            self.events
+                .push(Event::ResponseRetracted { id: self.oldest });
+        }
+    }
+
     /// Ends the oldest waiting call, if there is any.
     pub fn respond(&mut self, reply: Reply, code: Option<String>) {
         if self.is_waiting() {

@@ -2,6 +2,7 @@
 
 /// The longest word that a name shows.
 const MAX_WORD_BYTES: usize = 48;
+const MIN_TOKEN_BYTES: usize = 10;
 /// The segments that a name shows of a path.
 const MAX_SEGMENTS: usize = 10;
 
@@ -13,7 +14,7 @@ pub(crate) fn push_path(name: &mut String, target: &[u8]) {
         if index == MAX_SEGMENTS {
             return name.push('?');
         }
-        if is_plain(segment) || is_version(segment) {
+        if (is_plain(segment) && !is_token(segment)) || is_version(segment) {
             name.extend(segment.iter().map(|byte| char::from(*byte)));
         } else {
             name.push('?');
@@ -24,6 +25,12 @@ pub(crate) fn push_path(name: &mut String, target: &[u8]) {
 fn is_plain(segment: &[u8]) -> bool {
     let is_allowed = |byte: &u8| byte.is_ascii_alphabetic() || matches!(byte, b'-' | b'_' | b'.');
     segment.len() <= MAX_WORD_BYTES && segment.iter().all(is_allowed)
+}
+
+/// A random token has about as many capitals as small letters, and camel case has far fewer.
+fn is_token(segment: &[u8]) -> bool {
+    let capitals = segment.iter().filter(|byte| byte.is_ascii_uppercase());
+    segment.len() >= MIN_TOKEN_BYTES && 3 * capitals.count() > segment.len()
 }
 
 fn is_version(segment: &[u8]) -> bool {

@@ -74,6 +74,7 @@ fn trace(events: &[Event]) -> String {
                 };
                 trace += &format!("{id} > {name}{}\n", if *is_write { " (write)" } else { "" });
             }
+            Event::ResponseRetracted { id } => assert_eq!(has_begun.insert(id, false), Some(true)),
             Event::ResponseBegan { id } => assert_eq!(has_begun.insert(id, true), Some(false)),
             Event::Response { id, reply, code } => {
                 assert!(has_begun.remove(id).is_some());

@@ -62,6 +62,11 @@ impl Requests {
                         self.waiting[index].response_began_us.get_or_insert(now_us);
                     }
                 }
+                Event::ResponseRetracted { id } => {
+                    if let Some(index) = self.position(id) {
+                        self.waiting[index].response_began_us = None;
+                    }
+                }
                 Event::Response { id, reply, code } => {
                     ended.extend(self.answer(now_us, id, reply, code));
                 }
@@ -119,7 +124,13 @@ impl Requests {
     }
 
     pub fn fail(&mut self, now_us: u64, code: &'static str, ended: &mut Vec<Call>) {
-        let failed = |request: Request| request.end(now_us, End::Broken(code));
+        let failed = |request: Request| match (&request.name, request.response_began_us) {
+            // A turn needs no complete response.
+            (Name::Turn, Some(began_us)) => {
+                request.end(began_us, End::Response(Reply::Opaque, None))
+            }
+            _ => request.end(now_us, End::Broken(code)),
+        };
         ended.extend(self.waiting.drain(..).map(failed));
     }
 
@@ -148,7 +159,9 @@ impl Requests {
 
 impl Request {
     fn is_goodbye(&self, closed_us: u64) -> bool {
-        matches!(self.name, Name::Turn | Name::Undecoded) && closed_us < self.sent_us + GOODBYE_US
+        matches!(self.name, Name::Turn | Name::Undecoded)
+            && self.response_began_us.is_none()
+            && closed_us < self.sent_us + GOODBYE_US
     }
 
     fn end(self, ended_us: u64, end: End) -> Call {
