@@ -37,7 +37,7 @@ pub(super) struct Kind {
     pub route: Route,
     pub level: CallLevel,
     pub outcome: CallOutcome,
-    is_write: bool,
+    pub is_write: bool,
     code: Option<String>,
 }
 

@@ -86,9 +86,9 @@ impl Recorder {
             {
                 write.add(
                     kind.level,
+                    kind.is_write,
                     kind.outcome,
-                    times.started_us,
-                    times.first_end_us,
+                    (times.started_us, times.first_end_us),
                 );
             }
             if tag.route.origin == CallOrigin::Load && kind.level != CallLevel::Connection {
@@ -111,7 +111,12 @@ impl Recorder {
             if (tag.route.caller, tag.write) == (host, Some(id)) {
                 let (started_us, ended_us) = (call.started_us, call.ended_us);
                 let kind = self.kinds.classify(tag.route, call);
-                write.add(kind.level, kind.outcome, started_us, ended_us);
+                write.add(
+                    kind.level,
+                    kind.is_write,
+                    kind.outcome,
+                    (started_us, ended_us),
+                );
             }
         }
         Some(write)

@@ -9,6 +9,8 @@ use paxosctl_engine::saved::record::{CallLevel, CallOutcome};
 pub(super) struct WriteCalls {
     /// The start and the outcome of the decoded call that began last.
     last_decoded: Option<(u64, CallOutcome)>,
+    /// The same for the calls that write. A `ROLLBACK` or a read may succeed after a write that did not.
+    last_write: Option<(u64, CallOutcome)>,
     /// The start of the last attempt to connect that did not succeed.
     failed_connect_us: Option<u64>,
     /// The last end of a call on a connection that worked.
@@ -23,24 +25,36 @@ pub enum WriteDoubt {
 }
 
 impl WriteCalls {
-    pub fn add(&mut self, level: CallLevel, outcome: CallOutcome, started_us: u64, ended_us: u64) {
+    pub fn add(
+        &mut self,
+        level: CallLevel,
+        is_write: bool,
+        outcome: CallOutcome,
+        (started_us, ended_us): (u64, u64),
+    ) {
         if level == CallLevel::Connection {
             self.failed_connect_us = self.failed_connect_us.max(Some(started_us));
             return;
         }
         self.connected_us = self.connected_us.max(Some(ended_us));
-        let is_last = self
-            .last_decoded
-            .is_none_or(|(last_us, _)| started_us >= last_us);
-        if level == CallLevel::Request && is_last {
-            self.last_decoded = Some((started_us, outcome));
+        let update = |last: &mut Option<(u64, CallOutcome)>| {
+            if last.is_none_or(|(last_us, _)| started_us >= last_us) {
+                *last = Some((started_us, outcome));
+            }
+        };
+        if level == CallLevel::Request {
+            update(&mut self.last_decoded);
+        }
+        if is_write {
+            update(&mut self.last_write);
         }
     }
 
     /// A failed connection counts only if no call ended after it began: a client may fail over, or connect to all servers at once.
     pub fn doubt(&self) -> Option<WriteDoubt> {
-        match self.last_decoded {
-            Some((_, outcome)) if !outcome.is_success() => Some(WriteDoubt::LastCall(outcome)),
+        let mut last = self.last_decoded.into_iter().chain(self.last_write);
+        match last.find(|(_, outcome)| !outcome.is_success()) {
+            Some((_, outcome)) => Some(WriteDoubt::LastCall(outcome)),
             _ if self.failed_connect_us.is_some()
                 && self.failed_connect_us >= self.connected_us =>
             {
@@ -101,9 +115,19 @@ mod tests {
         for (calls, doubt) in cases {
             let mut write = WriteCalls::default();
             for &(level, outcome, started_us, ended_us) in calls {
-                write.add(level, outcome, started_us, ended_us);
+                write.add(level, false, outcome, (started_us, ended_us));
             }
             assert_eq!(write.doubt(), doubt, "{calls:?}");
         }
+    }
+
+    #[test]
+    fn a_rollback_does_not_hide_a_refused_write() {
+        let mut write = WriteCalls::default();
+        write.add(Request, true, Refused, (0, 1));
+        write.add(Request, false, Succeeded, (2, 3));
+        assert_eq!(write.doubt(), Some(LastCall(Refused)));
+        write.add(Request, true, Succeeded, (4, 5));
+        assert_eq!(write.doubt(), None);
     }
 }
