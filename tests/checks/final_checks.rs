@@ -314,6 +314,20 @@ fn the_retries_of_a_check_that_empties_the_system_decide_nothing() {
     }
 }
 
+#[apply(costly!)]
+#[apply(simulated!)]
+fn a_retry_gets_the_files_of_earlier_checks_back() {
+    let shop = Shop::new()
+        .check("count", "", &format!("{COMPARE}; echo $lost >lost"))
+        .check(
+            "report",
+            "",
+            &format!("lost=$(cat lost) || exit 2; rm lost; {VERDICT}"),
+        );
+    let expected = [("report", VIOLATED), ("report", "tickets are lost")];
+    assert_results(shop.run(VOLATILE).expect_code(1), &expected);
+}
+
 #[apply(simulated!)]
 fn another_check_cannot_erase_a_failure() {
     let output = Shop::new()

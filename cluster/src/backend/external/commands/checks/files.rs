@@ -1,4 +1,4 @@
-//! Follows the commands' files through a round of checks, and gives a retry the load's files as its first attempt found them.
+//! Follows the commands' files through a round of checks, and gives a retry the files of the load and of earlier checks as its first attempt found them.
 //!
 //! The kernel does not tell an ordinary user which process changed a file. Unless a node or a background process can write
 //! there, every change is a check's. Otherwise a file that changed between two attempts, or only grew, is left alone.
@@ -27,10 +27,12 @@ pub(super) struct Files {
     latest: Listing,
     /// The entries that were created or changed while the load ran.
     of_load: BTreeSet<PathBuf>,
+    /// The entries that the attempts of this round have created or changed. A later check takes them as input, like the load's.
+    of_checks: BTreeSet<PathBuf>,
     has_other_writers: bool,
     /// The entries that changed between two attempts.
     of_others: BTreeSet<PathBuf>,
-    /// The load's entries before each check's first attempt, by the check's index.
+    /// The entries of the load and of earlier checks before each check's first attempt, by the check's index.
     baselines: BTreeMap<usize, Listing>,
     /// The entries that the attempts of each check have created.
     created: BTreeMap<usize, Created>,
@@ -76,6 +78,7 @@ impl Files {
         let now = self.list();
         self.of_load.extend(paths(now.difference(&self.latest)));
         self.latest = now;
+        self.of_checks.clear();
         self.baselines.clear();
         self.created.clear();
         self.node_dirs.clear();
@@ -97,7 +100,11 @@ impl Files {
             if may_be_retried {
                 let current =
                     |path| Some((PathBuf::clone(path), self.latest.entries.get(path)?.clone()));
-                baseline.entries = self.of_load.iter().filter_map(current).collect();
+                baseline.entries = self
+                    .of_load
+                    .union(&self.of_checks)
+                    .filter_map(current)
+                    .collect();
             }
             self.contents.save(&baseline, LOAD_BYTES);
             self.baselines.insert(check, baseline);
@@ -165,8 +172,11 @@ impl Files {
         if let Some(restored) = self.unattributed.get_mut(&check) {
             restored.retain(|path| before.entries.get(path) == self.latest.entries.get(path));
         }
-        let changed = paths(self.latest.difference(&before));
-        let new = changed.filter(|path| !before.entries.contains_key(path));
+        let changed = Vec::from_iter(paths(self.latest.difference(&before)));
+        self.of_checks.extend(changed.iter().cloned());
+        let new = changed
+            .into_iter()
+            .filter(|path| !before.entries.contains_key(path));
         let created = self.created.entry(check).or_default();
         created.paths.extend(new);
         created.first_bytes = created.first_bytes.or(Some(created.bytes(&self.latest)));
