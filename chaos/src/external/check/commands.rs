@@ -23,12 +23,12 @@ fn tallies<'a>(context: &'a Context) -> impl Iterator<Item = &'a CommandTally> {
     summary(context).into_iter().flat_map(|all| &all.tallies)
 }
 
-pub(super) fn describe(failure: &CommandFailure) -> String {
+fn describe(failure: &CommandFailure) -> String {
     truncate(&sanitize(&failure.summary()), MAX_CHARS)
 }
 
 /// Like [`describe`], with all lines of output that are not indented as stack frames are. The last line seldom names the cause.
-fn describe_cause(failure: &CommandFailure) -> String {
+pub(super) fn describe_cause(failure: &CommandFailure) -> String {
     let lines = failure.output.iter().map(String::as_str);
     let lines = Vec::from_iter(lines.filter(|line| !line.starts_with([' ', '\t'])));
     if lines.is_empty() {

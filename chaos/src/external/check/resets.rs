@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use paxosctl_text::sanitize;
 
-use super::commands::{describe, named, summary};
+use super::commands::{describe_cause, named, summary};
 use super::context::Context;
 use crate::check::Findings;
 use crate::saved::record::{
@@ -140,7 +140,7 @@ pub(super) fn check(context: &Context, tally: &CommandTally) -> Option<CheckResu
     })?;
     let text = format!(
         "an attempt failed ({}) and called `{}`, which may have changed the data that its retries saw; remove that call, or give the check `retry: false`",
-        describe(failure),
+        describe_cause(failure),
         sanitize(reset.name)
     );
     let mut findings = Findings::new(context, CheckId::Command);
