@@ -227,8 +227,7 @@ impl<'a> Surveyor<'_, 'a> {
             let is_new =
                 |lost: &LostService| lost.servers.iter().any(|own| !lost_servers.contains(own));
             members.retain(|member| member.2 == State::Serving);
-            let mut sets = members.chunks(1).chain([&members[..]]);
-            let lost = shortfall.or_else(|| sets.find_map(|set| self.risen_rate(Some(name), set)));
+            let lost = shortfall.or_else(|| self.risen_rates(name, &members));
             survey.lost.extend(lost.filter(is_new));
             for &member in &members {
                 by_server.entry(member.0).or_default().push(member);
@@ -284,9 +283,10 @@ impl<'a> Surveyor<'_, 'a> {
         if !has_succeeded || (serving > 0 && serving + uncalled.count() >= due) {
             return None;
         }
-        let failing =
-            in_state(State::Failing).filter(|member| serving == 0 || member.1.has_worked());
-        let failing = Vec::from_iter(failing.copied());
+        let mut failing = Vec::from_iter(in_state(State::Failing).copied());
+        if serving > 0 || failing.iter().any(|member| member.1.has_worked()) {
+            failing.retain(|member| member.1.has_worked());
+        }
         let errors = failing.iter().flat_map(|member| self.last_errors(member.1));
         let from_us = failing
             .iter()
@@ -295,6 +295,13 @@ impl<'a> Surveyor<'_, 'a> {
         let mut lost = self.describe(name, &failing, &Vec::from_iter(errors))?;
         lost.from_us = from_us.min(lost.to_us);
         Some(lost)
+    }
+
+    /// The partial loss of a name: on the servers whose own rate has risen, or else on all together.
+    fn risen_rates(&self, name: &str, members: &[Member<'_, 'a>]) -> Option<LostService> {
+        let has_risen = |member: &Member<'_, 'a>| self.risen_rate(None, &[*member]).is_some();
+        let worse = Vec::from_iter(members.iter().copied().filter(has_risen));
+        (self.risen_rate(Some(name), &worse)).or_else(|| self.risen_rate(Some(name), members))
     }
 
     /// The loss, if the second half of the members' calls since the recovery fail more often than their early calls, and still do.

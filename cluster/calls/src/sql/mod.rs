@@ -23,6 +23,8 @@ pub(crate) fn reply(sqlstate: &[u8]) -> Reply {
         (b"08" | b"53" | b"57" | b"70" | b"58" | b"F0" | b"XX", _) => Reply::Failure,
         // A read-only server, or a statement whose completion is unknown.
         (_, b"25006" | b"40003") => Reply::Failure,
+        // The table, column, function or prepared statement is missing, as after a bad migration. No other request would fare better.
+        (b"26", _) | (_, b"42P01" | b"42703" | b"42883" | b"42S02" | b"42S22") => Reply::Failure,
         _ => Reply::Refusal,
     }
 }

@@ -33,7 +33,7 @@ pub(super) struct Services {
     /// The narrowable servers that no call has reached.
     never_called: Vec<String>,
     surveyed_at: Option<Duration>,
-    closing_us: Option<u64>,
+    closing_us: u64,
     /// The servers that the load has passed over and that have not served since, each with its number of narrowed executions.
     targets: BTreeMap<usize, u32>,
     /// Whether the latest turn was narrowed. Every other turn is not, for the sake of the other services.
@@ -106,6 +106,10 @@ impl Services {
         self.roll_call.as_mut()?.pop()
     }
 
+    pub fn begin_closing_phase(&mut self, journal: &Journal) {
+        self.closing_us = journal.now_us();
+    }
+
     /// Examines the calls, unless that was done just now and `is_final` is not set.
     pub fn update(&mut self, faults: FaultTimes, is_final: bool, nodes: &Nodes, journal: &Journal) {
         let (now, now_us) = (journal.now(), journal.now_us());
@@ -120,7 +124,7 @@ impl Services {
         let since_start = |at: Duration| micros(at.saturating_sub(journal.origin()));
         let closing = Closing {
             recovered_us: since_start(faults.last),
-            began_us: *self.closing_us.get_or_insert(now_us),
+            began_us: self.closing_us,
         };
         let log = nodes.calls().log(now_us).unwrap_or_default();
         let load = LoadCalls::new(&log, faults.first.map(since_start), closing.began_us);
@@ -204,7 +208,7 @@ impl Services {
 
     /// The same at the end of the recovery. A loss that has lasted until `settle` was over needs no further evidence.
     pub fn needs_long_load(&self, is_late: bool, journal: &Journal) -> bool {
-        let recent_us = self.closing_us.unwrap_or(0).midpoint(journal.now_us());
+        let recent_us = self.closing_us.midpoint(journal.now_us());
         let is_decided = is_late && self.survey.lost.iter().any(|lost| lost.to_us >= recent_us);
         self.awaits_long_load() && !is_decided
     }

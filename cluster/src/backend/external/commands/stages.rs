@@ -56,7 +56,7 @@ impl Commands {
         }
         if self.stage.is_none_or(|(current, _)| current != stage) {
             self.stage = Some((stage, monotonic()));
-            self.begin_stage(stage, nodes);
+            self.begin_stage(stage, nodes, journal);
         }
         let (_, since) = self.stage?;
         let awaited = match stage {
@@ -73,11 +73,12 @@ impl Commands {
         awaited
     }
 
-    fn begin_stage(&mut self, stage: CommandStage, nodes: &Nodes) {
+    fn begin_stage(&mut self, stage: CommandStage, nodes: &Nodes, journal: &Journal) {
         let now = monotonic();
         match stage {
             CommandStage::Recovery => {
                 self.expect_injections(false);
+                self.services.begin_closing_phase(journal);
                 for execution in &mut self.running {
                     if matches!(self.entries[execution.entry].role(), CommandRole::Check(_)) {
                         execution.cut_at = Some(now + GRACE);
