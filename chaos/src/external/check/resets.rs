@@ -66,7 +66,8 @@ pub(super) fn of_restart<'a>(
         let start = start_of(batch.last_end_us);
         let steady_us = steady_from_us.get(&start);
         let starts = starts_by_name.entry(&kind.name).or_insert(Some(Vec::new()));
-        if steady_us.is_some_and(|&us| us <= batch.last_end_us) {
+        // Equal times give no order: all calls before the plan's time have the time zero.
+        if kind.name == steady || steady_us.is_some_and(|&us| us < batch.last_end_us) {
             *starts = None;
         }
         starts.iter_mut().for_each(|starts| starts.push(start));
@@ -212,5 +213,9 @@ mod tests {
         assert_eq!(find("PUT /cart", "PUT /cart", &[3]), None);
         assert_eq!(find("POST /login", ORDER, &[3]), None);
         assert_eq!(find("CREATE orders", ORDER, &[3]), None);
+
+        let mut early = log(&[RESET, ORDER, ORDER, RESET, ORDER], &[]);
+        early.batches[1] = (1, 1, 0, 0, 0).into();
+        assert_eq!(of_restart(&early, &[3], &[3]), Some(RESET));
     }
 }
