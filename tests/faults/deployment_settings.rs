@@ -36,7 +36,7 @@ fn violations(result: &Json) -> Vec<&str> {
     Vec::from_iter(violated.filter_map(|check| check["property"].as_str()))
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_stop_lasts_for_the_grace_period_and_a_kill_is_reported() {
     let script =
         "trap 'sleep 12; touch $HOME/drained; kill $!; exit' TERM; echo working; sleep 99 & wait";
@@ -91,7 +91,7 @@ fn worker(ending: &str) -> String {
 
 const OUTAGE: &str = "{at: 2s, kill: queue, restart_after: 3s}";
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_restart_policy_covers_orderly_exits_after_a_fault() {
     for (policy, ending, is_covered) in [
         ("always", "exit 0", true),

@@ -221,6 +221,7 @@ fn a_server_that_no_action_adds_never_runs() {
 }
 
 /// A command is repeated if its response is lost. By then the first server has no quorum.
+#[apply(costly!)]
 #[apply(simulated!)]
 fn the_addition_of_etcds_second_member_can_be_repeated() {
     require(&[Need::Program("etcd")]);

@@ -169,7 +169,7 @@ fn data_in_a_shared_mount_makes_a_power_loss_inconclusive() {
 }
 
 /// The entry point writes and reads a configuration, and edits a file of the image. No file of the loop changes its size.
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_simulation_tells_data_in_the_layer_from_what_the_startup_wrote() {
     let rewrite = |file| format!("cat {file}; (while sleep 0.1; do echo 1 1<> {file}; done) &");
     for (background, code, text) in [
@@ -187,7 +187,7 @@ fn a_simulation_tells_data_in_the_layer_from_what_the_startup_wrote() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_simulation_sees_mappings_and_tells_an_open_file_from_one_that_is_read() {
     require(&[Need::Program("cc")]);
     for (mode, code, text) in [

@@ -54,7 +54,7 @@ fn assert_dies(system: &str, faults: &str, message: &str) {
     assert!(result["checks"].to_string().contains(message), "{result}");
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn one_fault_restarts_a_service_after_its_database_and_stops_it_before() {
     in_virtual_time(|| {
         for fault in ["kill", "stop", "power_off"] {
