@@ -306,13 +306,15 @@ impl<'a> Surveyor<'_, 'a> {
 
     /// The loss, if the second half of the members' calls since the recovery fail more often than their early calls, and still do.
     fn risen_rate(&self, name: Option<&str>, members: &[Member<'_, 'a>]) -> Option<LostService> {
-        let mut later = Vec::from_iter(members.iter().flat_map(|member| &member.1.later).copied());
-        later.sort_by_key(|calls| calls.batch.first_end_us);
-        let middle_us = self
-            .closing
-            .recovered_us
-            .midpoint(later.last()?.batch.last_end_us);
-        later.retain(|calls| calls.batch.last_end_us >= middle_us);
+        let all = members.iter().flat_map(|member| &member.1.later);
+        let last_us = all.map(|calls| calls.batch.last_end_us).max()?;
+        let middle_us = self.closing.recovered_us.midpoint(last_us);
+        let later = Vec::from_iter(members.iter().flat_map(|member| {
+            let calls = member.1.later.iter().copied();
+            let second_half = calls.filter(move |calls| calls.batch.last_end_us >= middle_us);
+            // The errors before a late recovery are no rate.
+            second_half.skip_while(|calls| !calls.is_served())
+        }));
         let lost = self.describe(name, members, &later)?;
         let since_error = later
             .iter()
