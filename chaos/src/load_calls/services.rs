@@ -14,7 +14,7 @@ const MIN_SUCCESSES: u64 = 2;
 /// A service is no longer called once the load has passed it over for this many of its usual intervals.
 const AWAITED_INTERVALS: u64 = 5;
 /// Fewer errors show no rate.
-const MIN_ERRORS: u64 = 3;
+const MIN_ERRORS: u64 = 2;
 /// An error rate is over once the successes since the last error have at most this probability under it.
 const CHANCE_OF_SUCCESSES: f64 = 1e-5;
 
@@ -260,9 +260,11 @@ impl<'a> Surveyor<'_, 'a> {
         working().count() + newcomers.filter(has_equal_peers).count()
     }
 
-    /// The members that served early and do not now, unless others have taken their place.
+    /// The members that served early and do not now, unless servers that were asked early have taken their place.
     fn missing<'t>(&self, members: &[Member<'t, 'a>]) -> Vec<Member<'t, 'a>> {
-        let serving = members.iter().filter(|member| member.2 == State::Serving);
+        let serving = members
+            .iter()
+            .filter(|member| member.2 == State::Serving && !self.is_newly_serving(member));
         if serving.count() >= self.due_count(members) {
             return Vec::new();
         }

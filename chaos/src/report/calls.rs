@@ -149,7 +149,7 @@ pub(super) fn notes(result: &RunResult) -> impl Iterator<Item = String> {
     });
     let opaque = examples(BTreeSet::from_iter(opaque.map(address))).map(|addresses| {
         format!(
-            "note: the load calls {addresses} in TLS or in a protocol without a decoder, so its calls are only answered or not, and an error response counts as a success"
+            "note: the load calls {addresses} in TLS or in a protocol without a decoder, so its calls are only answered or not, and an error response counts as a success, as does any reply of the protocol itself to a request that hangs"
         )
     });
     undecoded.into_iter().chain(opaque)

@@ -234,7 +234,7 @@ fn activity(summary: &CommandSummary) -> &'static str {
 
 /// The reason that the load commands have not tested the system.
 fn shortfall(context: &Context, summary: &CommandSummary) -> Option<(ReasonCode, String)> {
-    if super::load_exits::has_violation(summary) {
+    if super::load_exits::has_violation(summary) || super::load_services::has_violation(context) {
         return None;
     }
     let is_template = summary.template.is_some();

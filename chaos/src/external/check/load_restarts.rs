@@ -74,7 +74,7 @@ pub(super) fn check(context: &Context, tally: &CommandTally) -> Option<CheckResu
 pub(super) fn advice(context: &Context, tally: &CommandTally) -> String {
     match (restarts(context), control(context, tally)) {
         (None, _) => String::new(),
-        (_, Some(ControlResult::Passed)) => ", which it does not after the same restart without faults, so the system may not have recovered; its calls showed no failure, and its exit code is no violation without `violates`".to_owned(),
+        (_, Some(ControlResult::Passed)) => ", which it does not after the same restart without faults, so the system may not have recovered; a load's exit code is no violation without `violates`".to_owned(),
         _ => format!("; if its restart is the cause, {ADVICE}"),
     }
 }

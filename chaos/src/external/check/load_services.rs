@@ -97,6 +97,14 @@ fn describe(context: &Context, lost: &LostService) -> String {
     })
 }
 
+/// Whether a lost service violates `settled`, and so explains the failures of the load.
+pub(super) fn has_violation(context: &Context) -> bool {
+    services(context).is_some_and(|services| {
+        (services.lost.iter())
+            .any(|lost| matches!(judge(context, services, lost), Judgement::Violation))
+    })
+}
+
 pub(super) fn check(context: &Context, findings: &mut TimedFindings) {
     let Some(services) = services(context) else {
         return;
