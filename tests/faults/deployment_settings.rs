@@ -162,6 +162,12 @@ fn the_except_clauses_of_a_script_decide_whether_its_exit_is_a_crash() {
         (refused, format!("except: {log}; os.abort()"), "", abort),
         (refused, "except KeyError: exit('no key')".into(), "", abort),
         (
+            "__import__('collections').ChainMap().pop(1)",
+            format!("except LookupError: {log}; exit(1)"),
+            "",
+            None,
+        ),
+        (
             refused,
             "except ConnectionError: logging.exception('lost it'); exit(1)".into(),
             "",

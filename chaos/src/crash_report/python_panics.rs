@@ -194,11 +194,24 @@ fn last_chain(output: &[String]) -> Option<(usize, Chain)> {
     Some((heading, Chain::read(output[heading..].iter().cloned())?))
 }
 
+/// The line above a traceback and its causes, given the lines before its heading.
+fn line_above_chain(mut earlier: &[String]) -> Option<&String> {
+    loop {
+        let line = earlier.iter().rfind(|line| !line.is_empty())?;
+        if !line.contains(" above exception") {
+            return Some(line);
+        }
+        earlier = &earlier[..earlier.iter().rposition(|line| ends_with_heading(line))?];
+    }
+}
+
 /// The kind of the last traceback in a process's output, unless a function of the program has caught its exception.
 pub fn last_traceback(output: &[String]) -> Option<PanicKind> {
     let (heading, chain) = last_chain(output)?;
     let (_, mut kind) = chain.panic(heading, std::iter::empty())?;
-    if let (PanicKind::TopLevel(frame), Some(line)) = (&mut kind, output[..heading].last()) {
+    if let (PanicKind::TopLevel(frame), Some(line)) =
+        (&mut kind, line_above_chain(&output[..heading]))
+    {
         frame.line_above.clone_from(line);
     }
     Some(kind)

@@ -18,6 +18,8 @@ use crate::redact::mask_except;
 
 /// Lines of output kept from a process that exited.
 const LAST_LINES: usize = 60;
+/// The lines in which a Python traceback is read, with those of its causes.
+const CHAIN_LINES: usize = 400;
 
 /// A panic that its process outlives by less than this is the cause of the exit, and is judged with it.
 pub const FATAL_PANIC_DELAY: Duration = Duration::from_secs(2);
@@ -208,7 +210,11 @@ impl Server {
         let mut last_lines = tail(&log);
         let unmasked = self.unmasked_log(&running.name).as_ref().map(tail);
         let mut printed = unmasked.unwrap_or_else(|| last_lines.clone());
-        let handling = self.handling(&running.name, &printed);
+        let whole_log = self
+            .unmasked_log(&running.name)
+            .unwrap_or_else(|| log.clone());
+        let chain = last_lines_from(&whole_log, running.log_offset, CHAIN_LINES);
+        let handling = self.handling(&running.name, &chain);
         if handling == Handling::Uncaught && status == ExitStatus::Code(PYTHON_FAILURE_CODE) {
             indent_last_message(&mut printed);
             indent_last_message(&mut last_lines);
