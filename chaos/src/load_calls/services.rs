@@ -32,8 +32,8 @@ pub struct Survey {
     pub lost: Vec<LostService>,
     /// The servers that must serve again, and that the load no longer calls.
     pub uncalled: Vec<String>,
-    /// The failing servers that count as former leaders, although their successors were not asked early.
-    pub replaced: Vec<String>,
+    /// The failing servers that count as followers, although they or their successors were not asked early.
+    pub presumed_followers: Vec<String>,
     /// Whether the load is likely to call a service that has not been seen since the recovery.
     pub expects_calls: bool,
 }
@@ -197,22 +197,21 @@ impl<'a> Surveyor<'_, 'a> {
         survey.lost.extend(self.shortfall(None, &servers));
         let lost_servers =
             BTreeSet::from_iter(survey.lost.iter().flat_map(|lost| lost.servers.clone()));
-        for (server, track, _) in self
-            .missing(&servers)
-            .into_iter()
-            .filter(|member| member.2 == State::Uncalled)
-        {
+        for (server, track, _) in self.passed_over(&servers) {
             if self.is_awaited(track) {
                 survey.expects_calls = true;
             } else {
                 survey.uncalled.push(server.to_owned());
             }
         }
-        if survey.lost.is_empty() && servers.iter().any(|member| self.is_newly_serving(member)) {
-            let failing = servers
-                .iter()
-                .filter(|member| member.2 == State::Failing && member.1.has_worked());
-            survey.replaced = failing.map(|member| member.0.to_owned()).collect();
+        let is_unseen = |member: &Member| self.unseen.contains(member.0);
+        let has_successor =
+            (servers.iter()).any(|member| member.2 == State::Serving && is_unseen(member));
+        let failing = servers.iter().filter(|member| member.2 == State::Failing);
+        let doubtful =
+            failing.filter(|member| is_unseen(member) || (has_successor && member.1.has_worked()));
+        if survey.lost.is_empty() {
+            survey.presumed_followers = doubtful.map(|member| member.0.to_owned()).collect();
         }
         let mut by_server: BTreeMap<&str, Vec<Member>> = BTreeMap::new();
         for (name, tracks) in names {
@@ -220,9 +219,9 @@ impl<'a> Surveyor<'_, 'a> {
                 continue;
             }
             let mut members = self.members(tracks);
-            let is_unseen = members.iter().all(|member| member.2 == State::Uncalled);
+            let is_uncalled = members.iter().all(|member| member.2 == State::Uncalled);
             survey.expects_calls |=
-                is_unseen && tracks.values().any(|track| self.is_awaited(track));
+                is_uncalled && tracks.values().any(|track| self.is_awaited(track));
             let shortfall = self.shortfall(Some(name), &members);
             let is_new =
                 |lost: &LostService| lost.servers.iter().any(|own| !lost_servers.contains(own));
@@ -242,53 +241,52 @@ impl<'a> Surveyor<'_, 'a> {
         survey
     }
 
-    fn is_newly_serving(&self, member: &Member) -> bool {
-        member.2 == State::Serving && self.unseen.contains(member.0)
-    }
-
-    /// The members that must serve: those that did early, and those that only were not asked. A server is no new leader if two of its
-    /// peers have served side by side.
-    fn due_count(&self, members: &[Member]) -> usize {
+    /// The members that must serve: those that did early, and those that only were not asked. A server is no follower and no new leader
+    /// if two of its peers have served side by side.
+    fn due<'t>(&self, members: &[Member<'t, 'a>]) -> Vec<Member<'t, 'a>> {
         let working = || members.iter().filter(|member| member.1.has_worked());
-        let has_equal_peers = |member: &&Member| {
-            let group = self.layout.group_of(member.0);
+        let has_equal_peers = |server: &str| {
+            let group = self.layout.group_of(server);
             group.is_some_and(|group| working().filter(|peer| group.contains(peer.0)).count() > 1)
         };
-        let newcomers = members
-            .iter()
-            .filter(|member| self.is_newly_serving(member));
-        working().count() + newcomers.filter(has_equal_peers).count()
+        let is_due = |member: &Member| {
+            member.1.has_worked() || (self.unseen.contains(member.0) && has_equal_peers(member.0))
+        };
+        Vec::from_iter(members.iter().copied().filter(is_due))
     }
 
-    /// The members that served early and do not now, unless servers that were asked early have taken their place.
-    fn missing<'t>(&self, members: &[Member<'t, 'a>]) -> Vec<Member<'t, 'a>> {
+    /// The due members that have not been called since the recovery, unless servers that were asked early have taken their place.
+    fn passed_over<'t>(&self, members: &[Member<'t, 'a>]) -> Vec<Member<'t, 'a>> {
+        let mut due = self.due(members);
         let serving = members
             .iter()
-            .filter(|member| member.2 == State::Serving && !self.is_newly_serving(member));
-        if serving.count() >= self.due_count(members) {
-            return Vec::new();
-        }
-        Vec::from_iter(
-            members
-                .iter()
-                .copied()
-                .filter(|member| member.1.has_worked() && member.2 != State::Serving),
-        )
+            .filter(|member| member.2 == State::Serving && !self.unseen.contains(member.0));
+        let is_short = serving.count() < due.len();
+        due.retain(|member| is_short && member.2 == State::Uncalled);
+        due
     }
 
     /// The loss, if too few members serve even if all uncalled ones still would.
     fn shortfall(&self, name: Option<&str>, members: &[Member<'_, 'a>]) -> Option<LostService> {
-        let in_state = |state| members.iter().filter(move |member| member.2 == state);
-        let uncalled = in_state(State::Uncalled).filter(|member| member.1.has_worked());
-        let (serving, due) = (in_state(State::Serving).count(), self.due_count(members));
+        let in_state =
+            |members: &[Member], state| members.iter().filter(|member| member.2 == state).count();
+        let (serving, due) = (in_state(members, State::Serving), self.due(members));
         let has_succeeded = members.iter().any(|member| member.1.successes > 0);
-        if !has_succeeded || (serving > 0 && serving + uncalled.count() >= due) {
+        if !has_succeeded || (serving > 0 && serving + in_state(&due, State::Uncalled) >= due.len())
+        {
             return None;
         }
-        let mut failing = Vec::from_iter(in_state(State::Failing).copied());
-        if serving > 0 || failing.iter().any(|member| member.1.has_worked()) {
-            failing.retain(|member| member.1.has_worked());
-        }
+        let suspects = if serving > 0 || in_state(&due, State::Failing) > 0 {
+            &due
+        } else {
+            members
+        };
+        let failing = Vec::from_iter(
+            suspects
+                .iter()
+                .copied()
+                .filter(|member| member.2 == State::Failing),
+        );
         let errors = failing.iter().flat_map(|member| self.last_errors(member.1));
         let from_us = failing
             .iter()

@@ -91,9 +91,12 @@ fn describe(context: &Context, lost: &LostService) -> String {
         )
     } else {
         let attempts = count(latest.errors, "attempt");
-        format!(
-            "{subject} succeeded earlier, but not in the {waited}, in {attempts}; the last error: {error}"
-        )
+        let subject = if lost.earlier.operations == 0 {
+            format!("such calls succeeded earlier, but not {subject}")
+        } else {
+            format!("{subject} succeeded earlier, but not")
+        };
+        format!("{subject} in the {waited}, in {attempts}; the last error: {error}")
     })
 }
 
@@ -230,10 +233,10 @@ pub(super) fn notes(context: &Context) -> Vec<String> {
             notes.push(format!("{}; {cause}", describe(context, lost)));
         }
     }
-    if !services.replaced.is_empty() {
+    if !services.presumed_followers.is_empty() {
         notes.push(format!(
-            "the calls to {} keep failing, which counts as a change of the leader, since the server that serves now was not called before the first fault; start the faults later to compare them",
-            sanitize(&services.replaced.join(", "))
+            "the calls to {} keep failing, which is a bug unless only a leader serves; the load called too few servers before the first fault to tell",
+            sanitize(&services.presumed_followers.join(", "))
         ));
     }
     if !services.uncalled.is_empty() && !context.injections.is_empty() {

@@ -10,8 +10,8 @@ pub struct LoadServices {
     pub lost: Vec<LostService>,
     /// The servers that served before the faults or are in the load's lists, and that it could not be made to call after the faults.
     pub uncalled: Vec<String>,
-    /// The failing servers that count as former leaders, although it is unknown whether their successors served before.
-    pub replaced: Vec<String>,
+    /// The failing servers that count as followers, although they or their successors were not asked before the first fault.
+    pub presumed_followers: Vec<String>,
     /// Whether the load was resumed until `settle` was over.
     pub was_late: bool,
     pub ended_us: u64,

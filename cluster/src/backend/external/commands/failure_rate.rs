@@ -16,6 +16,8 @@ pub(super) struct FailureRate {
     errors: LoadErrors,
     /// The number of successes in a row, and the monotonic time of the latest fault before them.
     streak: (u32, Duration),
+    /// Whether an execution has failed after a success, since the latest fault. The failures before a late recovery are no rate.
+    has_relapsed: bool,
     /// Set while the command is repeated, until its rate is back.
     sum: Option<CumulativeSum>,
 }
@@ -27,6 +29,8 @@ impl FailureRate {
         self.errors.record(ROUTE, is_error, !last_fault.is_zero());
         self.errors.last_error = error.or(self.errors.last_error.take());
         let earlier = self.successes_since(last_fault);
+        self.has_relapsed =
+            (self.has_relapsed && self.streak.1 == last_fault) || (is_error && earlier > 0);
         self.streak = (if is_error { 0 } else { earlier + 1 }, last_fault);
         self.sum.take_if(|sum| sum.add(is_error));
     }
@@ -65,6 +69,6 @@ impl FailureRate {
             latest: self.errors.latest(&|_| true),
             error: self.errors.last_error.clone(),
         };
-        errors.latest.exceeds(self.baseline()).then_some(errors)
+        (self.has_relapsed && errors.latest.exceeds(self.baseline())).then_some(errors)
     }
 }

@@ -218,7 +218,7 @@ impl Services {
         LoadServices {
             lost: self.survey.lost.clone(),
             uncalled: [&self.survey.uncalled[..], &self.never_called].concat(),
-            replaced: self.survey.replaced.clone(),
+            presumed_followers: self.survey.presumed_followers.clone(),
             was_late,
             ended_us: journal.now_us(),
         }
