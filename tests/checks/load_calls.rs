@@ -37,6 +37,14 @@ fn a_script_that_fails_over_hides_no_broken_server() {
 
 #[apply(costly!)]
 #[apply(simulated!)]
+fn a_control_shows_that_a_server_which_a_long_load_has_left_is_no_follower() {
+    let script = "n=$(($2 * 10)); set -- $(echo $1 | tr , ' '); for n in $(seq $n); do
+redis-cli -e -u redis://$1 incr n || [ $# = 1 ] || shift; sleep 0.1; done";
+    assert_only_the_broken_server_violates(script, "{servers:6379} {seconds}");
+}
+
+#[apply(costly!)]
+#[apply(simulated!)]
 fn a_load_inside_a_node_is_judged_by_its_calls_to_other_nodes() {
     assert_only_the_broken_server_violates("redis-cli -h $1 incr n", "{s1.ip}', in: 's2");
 }

@@ -134,6 +134,12 @@ impl<'a> LoadCalls<'a> {
         }
     }
 
+    /// Leaves out the calls that began at or after this time.
+    pub fn until(mut self, until_us: u64) -> Self {
+        self.calls.retain(|calls| calls.batch.started_us < until_us);
+        self
+    }
+
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = Calls<'a>> + Clone {
         self.calls.iter().copied()
     }

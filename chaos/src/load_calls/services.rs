@@ -32,8 +32,8 @@ pub struct Survey {
     pub lost: Vec<LostService>,
     /// The servers that must serve again, and that the load no longer calls.
     pub uncalled: Vec<String>,
-    /// The failing servers that count as followers, although they or their successors were not asked early.
-    pub presumed_followers: Vec<String>,
+    /// The failing servers that may be followers, since they or their successors were not asked early.
+    pub doubtful: Option<LostService>,
     /// Whether the load is likely to call a service that has not been seen since the recovery.
     pub expects_calls: bool,
 }
@@ -211,7 +211,11 @@ impl<'a> Surveyor<'_, 'a> {
         let doubtful =
             failing.filter(|member| is_unseen(member) || (has_successor && member.1.has_worked()));
         if survey.lost.is_empty() {
-            survey.presumed_followers = doubtful.map(|member| member.0.to_owned()).collect();
+            let lost = self.describe_failing(None, &Vec::from_iter(doubtful.copied()));
+            survey.doubtful = lost.map(|lost| LostService {
+                may_be_follower: true,
+                ..lost
+            });
         }
         let mut by_server: BTreeMap<&str, Vec<Member>> = BTreeMap::new();
         for (name, tracks) in names {
@@ -287,12 +291,20 @@ impl<'a> Surveyor<'_, 'a> {
                 .copied()
                 .filter(|member| member.2 == State::Failing),
         );
+        self.describe_failing(name, &failing)
+    }
+
+    fn describe_failing(
+        &self,
+        name: Option<&str>,
+        failing: &[Member<'_, 'a>],
+    ) -> Option<LostService> {
         let errors = failing.iter().flat_map(|member| self.last_errors(member.1));
         let from_us = failing
             .iter()
             .map(|member| self.failing_since_us(member.1))
             .max()?;
-        let mut lost = self.describe(name, &failing, &Vec::from_iter(errors))?;
+        let mut lost = self.describe(name, failing, &Vec::from_iter(errors))?;
         lost.from_us = from_us.min(lost.to_us);
         Some(lost)
     }
@@ -356,6 +368,7 @@ impl<'a> Surveyor<'_, 'a> {
             name: name.map(str::to_owned),
             servers: Vec::from_iter(servers),
             is_partial: false,
+            may_be_follower: false,
             earlier,
             latest,
             from_us: recovered_us,

@@ -68,9 +68,12 @@ impl<'a> Context<'a> {
         let first_fault_us = attempted.map(|injection| injection.begun_us()).min();
         let traffic_end_us = history.phase(Phase::Heal).unwrap_or(history.end_us);
         let log = history.circumstances.calls.as_deref();
+        let load_calls = log.and_then(|log| LoadCalls::new(log, first_fault_us, traffic_end_us));
+        let commands = history.circumstances.commands.as_deref();
+        let narrowed_us = commands.and_then(|commands| commands.services.as_ref()?.narrowed_us);
         Context {
             history,
-            load_calls: log.and_then(|log| LoadCalls::new(log, first_fault_us, traffic_end_us)),
+            load_calls: load_calls.map(|load| load.until(narrowed_us.unwrap_or(u64::MAX))),
             workload,
             base: CheckBase {
                 circumstances: &history.circumstances,

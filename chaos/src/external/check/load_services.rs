@@ -50,6 +50,11 @@ fn judge(context: &Context, services: &LoadServices, lost: &LostService) -> Judg
     if !(is_repeated || is_waiting) || (failed_us < needed_us && !services.was_late) {
         return Judgement::Note("the load did not repeat them for long enough to judge that");
     }
+    if lost.may_be_follower {
+        return Judgement::Note(
+            "that is a bug unless only a leader serves, and the load called too few servers before the first fault to tell",
+        );
+    }
     match load_restarts::service_control(context, lost) {
         Some(ControlResult::Failed) => Judgement::Note(
             "that does not count, since it follows the load's restart even without faults",
@@ -232,12 +237,6 @@ pub(super) fn notes(context: &Context) -> Vec<String> {
         if let Judgement::Note(cause) = judge(context, services, lost) {
             notes.push(format!("{}; {cause}", describe(context, lost)));
         }
-    }
-    if !services.presumed_followers.is_empty() {
-        notes.push(format!(
-            "the calls to {} keep failing, which is a bug unless only a leader serves; the load called too few servers before the first fault to tell",
-            sanitize(&services.presumed_followers.join(", "))
-        ));
     }
     if !services.uncalled.is_empty() && !context.injections.is_empty() {
         notes.push(format!(

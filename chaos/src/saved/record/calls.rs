@@ -145,6 +145,11 @@ impl CallLog {
             .filter_map(|batch| Some((self.kinds.get(batch.kind as usize)?, batch)))
     }
 
+    /// Whether a call of the load to this host has succeeded.
+    pub fn has_served_load(&self, callee: &str) -> bool {
+        (self.of_load()).any(|(kind, _)| kind.callee == callee && kind.outcome.is_success())
+    }
+
     /// The batches of the load's calls.
     pub fn of_load(&self) -> impl DoubleEndedIterator<Item = (&CallKind, &CallBatch)> + Clone {
         self.iter()

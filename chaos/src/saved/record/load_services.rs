@@ -10,8 +10,8 @@ pub struct LoadServices {
     pub lost: Vec<LostService>,
     /// The servers that served before the faults or are in the load's lists, and that it could not be made to call after the faults.
     pub uncalled: Vec<String>,
-    /// The failing servers that count as followers, although they or their successors were not asked before the first fault.
-    pub presumed_followers: Vec<String>,
+    /// The first execution in the closing phase that was narrowed to one server. Later calls show nothing about the whole system.
+    pub narrowed_us: Option<u64>,
     /// Whether the load was resumed until `settle` was over.
     pub was_late: bool,
     pub ended_us: u64,
@@ -25,6 +25,8 @@ pub struct LostService {
     pub servers: Vec<String>,
     /// Whether some calls are still served.
     pub is_partial: bool,
+    /// Whether the servers may be followers in a system in which only the leader serves. A control that rules it out clears this.
+    pub may_be_follower: bool,
     pub earlier: ErrorCount,
     pub latest: ErrorCount,
     /// The recovery, or the last served call of a service that has stopped.

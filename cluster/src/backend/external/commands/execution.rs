@@ -138,6 +138,9 @@ impl Commands {
         journal: &mut Journal,
     ) {
         attempt.seconds.get_or_insert(self.seconds_left(journal));
+        if attempt.narrowed.is_some() && self.stage.is_some() {
+            self.services.note_narrowing(journal);
+        }
         self.watch_reads(entry, &attempt, nodes);
         self.sample_answers_around(entry, nodes, journal);
         self.report_command(entry, false, journal);
@@ -391,11 +394,12 @@ impl Commands {
             transcript.finish(failure.is_some(), &last_line);
         }
         if let Some(server) = attempt.narrowed {
-            if attempt.turn.is_some() {
-                // Only its calls count, since that server need not serve, as a follower need not.
-                return;
+            // Only its calls count, since that server need not serve, as a follower need not.
+            if attempt.turn.is_none() {
+                entry.ended_at = now;
+                self.services.note_execution(server);
             }
-            self.services.note_execution(server);
+            return;
         }
         if *entry.role() == CommandRole::Load && !is_stopped {
             let error = failure.as_ref().map(CommandFailure::summary);

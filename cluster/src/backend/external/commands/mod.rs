@@ -136,6 +136,11 @@ impl Commands {
         self.first_fault.get_or_insert(now);
     }
 
+    /// Makes the closing phase narrow the load to each of these servers that has not served it.
+    pub fn ask_servers(&mut self, servers: Vec<String>) {
+        self.services.ask(servers);
+    }
+
     fn fault_times(&self) -> FaultTimes {
         FaultTimes {
             first: self.first_fault,

@@ -94,11 +94,15 @@ impl Commands {
         instances.any(|own| own.lasted_us >= micros(STEADY_TIME))
     }
 
+    fn has_served(&self, index: usize) -> bool {
+        self.entries[index].tally.has_final_success
+            && (self.answers.last > Some(self.last_fault) || !self.summary.is_traffic_observed)
+    }
+
     /// Whether a long load has yet to show that the system serves it after the faults.
     fn is_unfinished(&self, index: usize) -> bool {
         let entry = &self.entries[index];
-        let has_served = entry.tally.has_final_success
-            && (self.answers.last > Some(self.last_fault) || !self.summary.is_traffic_observed);
+        let has_served = self.has_served(index);
         let is_early = !self.restarts.is_past_last_injection && self.may_end_early(index);
         (!entry.is_done && (is_early || !has_served)) || self.is_demanded(index)
     }
@@ -169,7 +173,7 @@ impl Commands {
         let attempt = Attempt {
             seconds: replayed.as_ref().map(|instance| instance.seconds),
             replayed,
-            narrowed: if is_deferred {
+            narrowed: if is_deferred && self.has_served(index) {
                 self.services.next_for_long_load()
             } else {
                 None
@@ -306,11 +310,17 @@ impl Commands {
         self.restarts.earlier_files = files
             .filter_map(|(file, length)| (length > 0).then_some(file))
             .collect();
+        // A load that is restarted only for the services keeps its result. A control must run the load again.
+        let mut unfinished = self.restarts.deferred.clone();
+        unfinished.retain(|&index| self.restarts.replay.is_some() || !self.has_served(index));
+        for index in unfinished {
+            let entry = &mut self.entries[index];
+            (entry.is_done, entry.tally.has_final_success) = (false, false);
+        }
         let record = &mut self.restarts.record;
         for (index, entry) in self.entries.iter_mut().enumerate() {
             entry.command.role.clone_from(&entry.tally.role);
             if self.restarts.deferred.contains(&index) {
-                (entry.is_done, entry.tally.has_final_success) = (false, false);
                 record.deferred.push(entry.tally.name.clone());
             } else if entry.role().is_judged() && entry.tally.has_final_success {
                 record.passed_first_round.push(entry.tally.name.clone());

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use paxosctl_engine::load_calls::{Closing, LoadCalls, Survey};
 use paxosctl_engine::saved::history::micros;
-use paxosctl_engine::saved::record::{CallOrigin, LoadServices};
+use paxosctl_engine::saved::record::{CallOrigin, LoadServices, LostService};
 use paxosctl_engine::system::TestCommand;
 
 use crate::backend::external::journal::Journal;
@@ -30,6 +30,9 @@ pub(super) struct Services {
     /// The servers that are yet to be asked before the first fault. `None` until the roll call has been planned.
     roll_call: Option<Vec<usize>>,
     survey: Survey,
+    /// In a control, the servers that are each to be asked until they have served.
+    asked: Vec<String>,
+    narrowed_us: Option<u64>,
     /// The narrowable servers that no call has reached.
     never_called: Vec<String>,
     surveyed_at: Option<Duration>,
@@ -106,6 +109,15 @@ impl Services {
         self.roll_call.as_mut()?.pop()
     }
 
+    pub fn ask(&mut self, servers: Vec<String>) {
+        self.asked = servers;
+    }
+
+    /// Call it when a narrowed execution of the closing phase begins.
+    pub fn note_narrowing(&mut self, journal: &Journal) {
+        self.narrowed_us.get_or_insert(journal.now_us());
+    }
+
     pub fn begin_closing_phase(&mut self, journal: &Journal) {
         self.closing_us = journal.now_us();
     }
@@ -134,12 +146,20 @@ impl Services {
             })
         });
         self.survey = survey.unwrap_or_default();
-        let called = BTreeSet::from_iter(
-            log.kinds
-                .iter()
-                .filter(|kind| kind.origin == CallOrigin::Load)
-                .map(|kind| &kind.callee),
-        );
+        // Only a server that a control can ask is worth the wait.
+        let is_narrowable = |name: &String| {
+            (self.narrowable.iter()).any(|&server| nodes.server(server).name == *name)
+        };
+        let is_awaited = |lost: &mut LostService| {
+            self.asked.is_empty() && lost.servers.iter().all(is_narrowable)
+        };
+        let doubtful = self.survey.doubtful.take_if(is_awaited);
+        self.survey.lost.extend(doubtful);
+        let of_load = log
+            .kinds
+            .iter()
+            .filter(|kind| kind.origin == CallOrigin::Load);
+        let called = BTreeSet::from_iter(of_load.map(|kind| &kind.callee));
         self.never_called.clear();
         for &server in &self.narrowable {
             let name = &nodes.server(server).name;
@@ -150,7 +170,9 @@ impl Services {
                 .any(|lost| lost.name.is_none() && lost.servers.contains(name));
             if is_lost {
                 self.targets.insert(server, 0);
-            } else if self.survey.uncalled.contains(name) {
+            } else if self.survey.uncalled.contains(name)
+                || (self.asked.contains(name) && !log.has_served_load(name))
+            {
                 self.targets.entry(server).or_default();
             } else {
                 self.targets.remove(&server);
@@ -170,9 +192,10 @@ impl Services {
     /// The server to which the next execution of a resumed short load is narrowed.
     pub fn next_for_short_load(&mut self) -> Option<usize> {
         self.has_narrowed = !self.has_narrowed;
-        let server = self
-            .target(NARROWED_EXECUTIONS)
-            .filter(|_| self.has_narrowed)?;
+        if !self.has_narrowed {
+            return None;
+        }
+        let server = self.target(NARROWED_EXECUTIONS)?;
         self.note_execution(server);
         Some(server)
     }
@@ -216,9 +239,15 @@ impl Services {
     /// `was_late` says whether the load went on until `settle` was over.
     pub fn conclude(&self, was_late: bool, journal: &Journal) -> LoadServices {
         LoadServices {
-            lost: self.survey.lost.clone(),
+            lost: Vec::from_iter(
+                self.survey
+                    .lost
+                    .iter()
+                    .chain(&self.survey.doubtful)
+                    .cloned(),
+            ),
             uncalled: [&self.survey.uncalled[..], &self.never_called].concat(),
-            presumed_followers: self.survey.presumed_followers.clone(),
+            narrowed_us: self.narrowed_us,
             was_late,
             ended_us: journal.now_us(),
         }
