@@ -98,6 +98,19 @@ fn a_control_tells_the_effect_of_an_earlier_restart_from_a_bug() {
 
 #[apply(costly!)]
 #[apply(simulated!)]
+fn a_restart_that_writes_the_same_keys_again_hides_no_loss() {
+    let load = Load {
+        item: "$n",
+        ..REPEATABLE
+    };
+    let stored =
+        r#"redis-cli -e -h "$1" lrange items 0 -1 >stored && ! grep -vxFf stored confirmed"#;
+    let plan = TWO_KILLS.replace("3s, kill: s1, restart_after:", "3s, pause: s1, for:");
+    assert_inconclusive(&load.run(VOLATILE, stored, &plan), "it reads confirmed");
+}
+
+#[apply(costly!)]
+#[apply(simulated!)]
 fn only_a_file_that_a_check_needs_must_survive_a_restart() {
     let run_with = |at_start| {
         Load {

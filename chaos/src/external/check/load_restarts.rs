@@ -46,7 +46,7 @@ pub(super) fn check(context: &Context, tally: &CommandTally) -> Option<CheckResu
     let overwritten = restarts(context)?.overwritten.get(&tally.name);
     let cause = match (control, overwritten) {
         (_, Some(file)) if has_passed => Some(format!(
-            "it reads {}, which replaced results that a restart of the load destroyed before a check had seen them",
+            "it reads {}, whose results a restart of the load replaced or wrote again before a check had seen them",
             sanitize(file)
         )),
         _ if has_passed && let Some(call) = unseen_reset(context, tally) => Some(format!(

@@ -2,7 +2,8 @@
 //!
 //! A file is overwritten if its earlier contents are no prefix of its present ones, and the restarted load has not read it first. A load
 //! that reads its state before it replaces it carries that state forward. A file that is removed counts as overwritten by
-//! new files with similar paths, and a subdirectory that lost all its files as overwritten itself.
+//! new files with similar paths, and a subdirectory that lost all its files as overwritten itself. A journal to which the restarted load appends
+//! its first lines again also counts: that load has rewritten their data in the system.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +20,8 @@ use super::workspace::StateDir;
 const MAX_FILES: usize = 2_000;
 /// The bytes that are compared at each end of a file's earlier contents.
 const SAMPLE_BYTES: u64 = 4 << 10;
+/// The different lines that show that a journal begins again. One or two may be a header.
+const REPEATED_LINES: usize = 3;
 
 /// The index of a file's directory, and its path there.
 pub(super) type FileId = (usize, PathBuf);
@@ -70,7 +73,9 @@ impl Overwrites {
         for (file, length, sum) in &baseline.files {
             match checksum(&path_of(file, dirs), *length) {
                 _ if carried.contains(file) => {}
-                Ok(now) if now == Some(*sum) => kept_in.extend([parent_of(file)]),
+                Ok(now) if now == Some(*sum) && !begins_again(&path_of(file, dirs), *length) => {
+                    kept_in.extend([parent_of(file)])
+                }
                 Ok(_) => destroyed.push(file.clone()),
                 Err(_) => {
                     removed_from.insert(parent_of(file));
@@ -165,6 +170,23 @@ fn checksum(path: &Path, length: u64) -> std::io::Result<Option<u32>> {
         file.read_exact_at(&mut sample, offset).ok()?;
         Some(crc32c::crc32c_append(sum, &sample))
     }))
+}
+
+/// Whether the lines from `offset` on repeat the first lines of a regular file, which differ from each other.
+fn begins_again(path: &Path, offset: u64) -> bool {
+    let first_lines = |offset| {
+        let mut sample = vec![0; SAMPLE_BYTES as usize];
+        let length = File::open(path).ok()?.read_at(&mut sample, offset).ok()?;
+        let lines = sample[..length].split_inclusive(|byte| *byte == b'\n');
+        Some(Vec::from_iter(
+            lines.take(REPEATED_LINES).map(<[u8]>::to_vec),
+        ))
+    };
+    offset > 0
+        && first_lines(0).is_some_and(|lines| {
+            BTreeSet::from_iter(&lines).len() == REPEATED_LINES
+                && first_lines(offset) == Some(lines)
+        })
 }
 
 /// Tells which files are read before they are changed. Each file has an inotify watch that fires only once.
