@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Calls, LoadCalls};
-use crate::saved::record::{CallOutcome, ErrorCount, LostService};
+use crate::saved::record::{ErrorCount, LostService};
 use crate::system::Layout;
 
 /// A name must have succeeded this often to be a service. One success may have used up its input.
@@ -64,7 +64,7 @@ type Member<'t, 'a> = (&'a str, &'t Track<'a>, State);
 struct Surveyor<'l, 'a> {
     load: &'l LoadCalls<'a>,
     closing: Closing,
-    /// The time for which the load has made calls since the recovery.
+    /// The time for which the load has made calls, or waited for them, since the recovery.
     calling_us: u64,
     layout: &'l Layout,
     /// The servers without early calls.
@@ -89,8 +89,9 @@ impl<'a> LoadCalls<'a> {
         let later = self
             .iter()
             .filter(|calls| calls.batch.last_end_us >= closing.recovered_us);
-        let mut ends_us = later.map(|calls| calls.batch.last_end_us);
-        let first_us = ends_us.next().unwrap_or(0);
+        let starts_us = later.clone().map(|calls| calls.batch.started_us);
+        let first_us = starts_us.min().unwrap_or(0).max(closing.recovered_us);
+        let ends_us = later.map(|calls| calls.batch.last_end_us);
         let mut surveyor = Surveyor {
             layout,
             unseen: BTreeSet::new(),
@@ -180,11 +181,7 @@ impl<'a> Surveyor<'_, 'a> {
             return false;
         };
         let interval_us = last_us.saturating_sub(first_us) / (track.early.operations - 1);
-        let is_held = track
-            .later
-            .iter()
-            .any(|calls| calls.kind.outcome == CallOutcome::Unanswered && calls.kind.may_block);
-        !is_held && self.calling_us < AWAITED_INTERVALS * interval_us
+        self.calling_us < AWAITED_INTERVALS * interval_us
     }
 
     fn survey(

@@ -240,7 +240,7 @@ pub(super) fn notes(context: &Context) -> Vec<String> {
     }
     if !services.uncalled.is_empty() && !context.injections.is_empty() {
         notes.push(format!(
-            "the load did not call {} after the faults, so a failure there would not show; paxosctl can direct a load to a server only if it uses every address of a list such as {{servers:8080}}",
+            "the load had no response from {} after the faults, and no error, so a failure there would not show; paxosctl can direct a load to a server only if it uses every address of a list such as {{servers:8080}}",
             sanitize(&services.uncalled.join(", "))
         ));
     }
