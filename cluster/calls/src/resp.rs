@@ -24,7 +24,7 @@ impl<'a> Header<'a> {
     /// Parses a line without its end.
     pub fn parse(line: &'a [u8]) -> Option<Header<'a>> {
         let (kind, rest) = line.split_first()?;
-        let count = || number::<u32>(rest).map(|count| count as usize);
+        let count = || usize::try_from(number::<isize>(rest)?).ok();
         Some(match (kind, rest) {
             (b'+' | b':' | b',' | b'#' | b'(', _) => Header::Simple(rest),
             (b'-', _) => Header::Error(rest),
