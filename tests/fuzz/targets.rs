@@ -151,7 +151,7 @@ pub fn calls(mut bytes: &[u8]) {
                     assert!(!names.text(name).contains(char::is_control));
                 }
             }
-            Event::ResponseBegan { id } | Event::ResponseRetracted { id } => {
+            Event::ResponseBegan { id, .. } | Event::ResponseRetracted { id } => {
                 assert!(waiting.contains(&id))
             }
             Event::Response { id, .. } => assert!(waiting.remove(&id)),

@@ -9,6 +9,8 @@ use crate::{http, mysql, postgres, redis, tls};
 pub struct Conversation {
     level: Level,
     ledger: Ledger,
+    /// The bytes so far, by [`Direction`].
+    lengths: [u64; 2],
 }
 
 #[derive(Debug, Default)]
@@ -45,6 +47,21 @@ impl Conversation {
         std::mem::swap(events, &mut self.ledger.events);
     }
 
+    /// The offset of the next byte of one direction.
+    pub fn length(&self, direction: Direction) -> u64 {
+        self.lengths[direction as usize]
+    }
+
+    pub(crate) fn is_http(&self) -> bool {
+        matches!(self.level, Level::Http(_))
+    }
+
+    /// Whether the callee's next byte would start the response to this HTTP request.
+    pub(crate) fn is_response_next(&self, id: u64) -> bool {
+        self.ledger.is_oldest(id)
+            && matches!(&self.level, Level::Http(decoder) if decoder.is_between_responses())
+    }
+
     /// Falls to turns, because bytes of a stream were missed.
     pub fn give_up(&mut self) {
         self.level = Level::Turns(Name::Undecoded);
@@ -52,10 +69,12 @@ impl Conversation {
 
     fn read(&mut self, direction: Direction, bytes: &[u8]) {
         let ledger = &mut self.ledger;
+        ledger.piece_end = self.lengths[direction as usize] + bytes.len() as u64;
         let result = match &mut self.level {
             Level::Silent => return self.open(direction, Vec::new(), bytes),
             Level::Detecting(first, opening) => {
                 let (first, opening) = (*first, std::mem::take(opening));
+                self.lengths[first as usize] = 0;
                 if first == direction {
                     return self.open(direction, opening, bytes);
                 }
@@ -68,8 +87,13 @@ impl Conversation {
             Level::Redis(decoder) => decoder.push(direction, bytes, ledger),
             Level::MySql(decoder) => decoder.push(direction, bytes, ledger),
             Level::Tls(decoder) => decoder.push(direction, bytes, ledger),
-            Level::Turns(name) => return take_turn(direction, name, ledger),
+            Level::Turns(name) => {
+                ledger.start_message(direction, -(bytes.len() as i64));
+                take_turn(direction, name, ledger);
+                Ok(())
+            }
         };
+        self.lengths[direction as usize] = ledger.piece_end;
         // Turns have no framing, so the whole piece that ended the decoding counts for the first.
         let (level, unread) = match result {
             Ok(()) => return,
@@ -78,6 +102,7 @@ impl Conversation {
             Err(Handover::Undecodable) => (Level::Turns(Name::Undecoded), bytes.len()),
         };
         self.level = level;
+        self.lengths[direction as usize] -= unread as u64;
         self.read(direction, &bytes[bytes.len() - unread..]);
     }
 
@@ -86,6 +111,7 @@ impl Conversation {
         let (head, rest) = bytes.split_at(bytes.len().min(MAX_OPENING_BYTES - opening.len()));
         opening.extend_from_slice(head);
         let Some(level) = detect(direction, &opening) else {
+            self.lengths[direction as usize] = opening.len() as u64;
             self.level = Level::Detecting(direction, opening);
             return;
         };

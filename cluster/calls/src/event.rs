@@ -7,7 +7,13 @@ pub enum Direction {
     Response,
 }
 
+impl Direction {
+    pub(crate) const BOTH: [Direction; 2] = [Direction::Request, Direction::Response];
+}
+
 /// A step of a call. Ids ascend within a conversation, and each request gets at most one [`Event::Response`].
+///
+/// `start` is the offset of the request's or the response's first byte in its stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// A request, as soon as its name is known.
@@ -16,9 +22,10 @@ pub enum Event {
         name: Name,
         /// Whether the request may change the callee's data. Only a decoded request can say so.
         is_write: bool,
+        start: u64,
     },
     /// The first byte of a response whose reply is not yet known.
-    ResponseBegan { id: u64 },
+    ResponseBegan { id: u64, start: u64 },
     /// Those bytes have turned out to be no response.
     ResponseRetracted { id: u64 },
     Response {
@@ -27,6 +34,7 @@ pub enum Event {
         /// The status or error code, such as `503`, `40001` or `NOSCRIPT`. A success has none, and an opaque reply has one only if a
         /// decoder has given up.
         code: Option<String>,
+        start: u64,
     },
 }
 

@@ -1,5 +1,6 @@
 //! HTTP/1.0 and 1.1 (RFC 9112).
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use crate::event::{Direction, Name, Reply};
@@ -36,14 +37,15 @@ impl StatusLine {
     pub fn has_body(self) -> bool {
         !self.is_interim() && !matches!(self.status, 204 | 304)
     }
+}
 
-    fn reply(self) -> Reply {
-        match self.status {
-            // 307 and 308 ask to repeat the request elsewhere. Other redirects are its result.
-            307 | 308 | 400..500 => Reply::Refusal,
-            500.. => Reply::Failure,
-            _ => Reply::Success,
-        }
+/// The reply and the code of a final status.
+pub(crate) fn outcome(status: u16) -> (Reply, Option<String>) {
+    match status {
+        // 307 and 308 ask to repeat the request elsewhere. Other redirects are its result.
+        307 | 308 | 400..500 => (Reply::Refusal, Some(status.to_string())),
+        500.. => (Reply::Failure, Some(status.to_string())),
+        _ => (Reply::Success, None),
     }
 }
 
@@ -128,6 +130,18 @@ struct Messages {
 }
 
 impl Messages {
+    fn next_line<'a>(
+        &mut self,
+        direction: Direction,
+        input: &mut &'a [u8],
+        ledger: &mut Ledger,
+    ) -> Option<Cow<'a, [u8]>> {
+        if matches!(self.part, Part::StartLine) {
+            ledger.start_message(direction, self.reader.position(input));
+        }
+        self.reader.line(input)
+    }
+
     /// Reads a line of any part but the start line.
     fn advance(&mut self, line: &[u8], direction: Direction) -> Option<()> {
         self.part = match (self.part, line) {
@@ -168,6 +182,11 @@ pub(crate) struct Decoder {
 }
 
 impl Decoder {
+    pub fn is_between_responses(&self) -> bool {
+        let responses = &self.messages[Direction::Response as usize];
+        matches!(responses.part, Part::StartLine) && responses.reader.position(&[]) == 0
+    }
+
     pub fn push(
         &mut self,
         direction: Direction,
@@ -175,7 +194,7 @@ impl Decoder {
         ledger: &mut Ledger,
     ) -> Result<(), Handover> {
         let messages = &mut self.messages[direction as usize];
-        while let Some(line) = messages.reader.line(&mut input) {
+        while let Some(line) = messages.next_line(direction, &mut input, ledger) {
             let is_cut = line.len() == MAX_LINE_BYTES;
             let line = line.trim_ascii_end();
             match (messages.part, direction) {
@@ -238,11 +257,8 @@ fn read_status(
     if line.is_interim() && !is_upgrade {
         return Ok(Part::LastFields);
     }
-    let (method, reply) = (methods.pop_front(), line.reply());
-    ledger.respond(
-        reply,
-        (reply != Reply::Success).then(|| line.status.to_string()),
-    );
+    let (method, (reply, code)) = (methods.pop_front(), outcome(line.status));
+    ledger.respond(reply, code);
     if is_upgrade || (method == Some(Method::Connect) && reply == Reply::Success) {
         Err(Handover::Upgrade)
     } else if line.has_body() && method != Some(Method::Head) {

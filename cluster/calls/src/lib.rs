@@ -1,11 +1,12 @@
 //! Finds the calls in TCP streams, without I/O. **Internal to paxosctl: this is not an API.**
 //!
 //! A *call* is a request and its response. A [`Conversation`] reads both directions of one connection, and reports
-//! [`Event`]s. docs/design/calls.md gives the names, the outcomes and the bounds.
+//! [`Event`]s. docs/design/calls.md gives the names, the outcomes and the bounds. An [`Interceptor`] stops chosen calls, for faults.
 
 mod conversation;
 mod event;
 pub mod http;
+mod intercept;
 mod ledger;
 mod mysql;
 pub mod mysql_packet;
@@ -20,6 +21,10 @@ mod tls;
 
 pub use conversation::Conversation;
 pub use event::{Direction, Event, Name, Reply};
+pub use intercept::{
+    CallAction, CallFilter, ForgedResponse, Hold, HoldId, Interceptor, Matcher, ResponseRule, Tag,
+    name_matches,
+};
 pub use names::{NameId, Names};
 
 mod tracker;

@@ -48,8 +48,17 @@ struct Packets {
 
 impl Packets {
     /// Returns the header and the first `keep` bytes of the next packet that continues no other.
-    fn next<'a>(&mut self, input: &mut &'a [u8], keep: usize) -> Option<(Header, Cow<'a, [u8]>)> {
+    fn next<'a>(
+        &mut self,
+        direction: Direction,
+        input: &mut &'a [u8],
+        keep: usize,
+        ledger: &mut Ledger,
+    ) -> Option<(Header, Cow<'a, [u8]>)> {
         loop {
+            if self.header.is_none() {
+                ledger.start_message(direction, self.reader.position(input));
+            }
             let header = match self.header {
                 Some(header) => header,
                 None => *self
@@ -111,7 +120,9 @@ impl Decoder {
     ) -> Result<(), Handover> {
         match direction {
             Direction::Request => {
-                while let Some((header, body)) = self.requests.next(&mut input, MAX_STATEMENT_BYTES)
+                while let Some((header, body)) =
+                    self.requests
+                        .next(direction, &mut input, MAX_STATEMENT_BYTES, ledger)
                 {
                     self.read_request(header, &body, ledger)?;
                     if self.has(CLIENT_SSL) {
@@ -122,7 +133,9 @@ impl Decoder {
                 }
             }
             Direction::Response => {
-                while let Some((header, body)) = self.responses.next(&mut input, MAX_RESPONSE_BYTES)
+                while let Some((header, body)) =
+                    self.responses
+                        .next(direction, &mut input, MAX_RESPONSE_BYTES, ledger)
                 {
                     self.read_response(header, &body, ledger)?;
                 }

@@ -44,6 +44,13 @@ struct Messages {
 type Message<'a> = (u8, Cow<'a, [u8]>);
 
 impl Messages {
+    /// Tells the ledger where the next message starts, unless its header has been read.
+    fn mark_start(&self, direction: Direction, input: &[u8], ledger: &mut Ledger) {
+        if self.header.is_none() {
+            ledger.start_message(direction, self.reader.position(input));
+        }
+    }
+
     /// Returns the type and the start of the next message. `keep` gives the bytes to read of each valid type.
     fn next<'a>(
         &mut self,
@@ -117,6 +124,8 @@ pub(crate) struct Decoder {
     has_started: bool,
     /// Whether the next response is the single byte that accepts or declines encryption.
     is_negotiating: bool,
+    /// Whether the last message was a `Parse`, a `Bind` or a `Describe`, with which the request of the next call has begun.
+    is_within_request: bool,
     steps: VecDeque<Step>,
     /// The class of the error after which the server skips to the next `Sync`.
     error: Option<Reply>,
@@ -135,13 +144,19 @@ impl Decoder {
         ledger: &mut Ledger,
     ) -> Result<(), Handover> {
         if direction == Direction::Request {
-            while let Some((kind, body)) =
-                self.requests
-                    .next(&mut input, self.has_started, request_bytes)?
-            {
+            loop {
+                if !self.is_within_request {
+                    self.requests.mark_start(direction, input, ledger);
+                }
+                let Some((kind, body)) =
+                    self.requests
+                        .next(&mut input, self.has_started, request_bytes)?
+                else {
+                    return Ok(());
+                };
+                self.is_within_request = matches!(kind, b'P' | b'B' | b'D');
                 self.read_request(kind, &body, ledger)?;
             }
-            return Ok(());
         }
         if std::mem::take(&mut self.is_negotiating) {
             match input {
@@ -161,10 +176,13 @@ impl Decoder {
                 _ => return Err(Handover::Undecodable),
             }
         }
-        while let Some((kind, body)) = self.responses.next(&mut input, true, response_bytes)? {
+        loop {
+            self.responses.mark_start(direction, input, ledger);
+            let Some((kind, body)) = self.responses.next(&mut input, true, response_bytes)? else {
+                return Ok(());
+            };
             self.read_response(kind, &body, ledger);
         }
-        Ok(())
     }
 
     fn read_request(

@@ -18,6 +18,12 @@ impl Reader {
         self.bytes_to_skip = self.bytes_to_skip.saturating_add(count);
     }
 
+    /// The position of the next read's first byte, relative to the end of `input`.
+    pub fn position(&self, input: &[u8]) -> i64 {
+        let skipped = i64::try_from(self.bytes_to_skip).unwrap_or(i64::MAX);
+        skipped - (self.partial.len() + input.len()) as i64
+    }
+
     fn finish_skip(&mut self, input: &mut &[u8]) {
         let count = self.bytes_to_skip.min(input.len() as u64);
         self.bytes_to_skip -= count;

@@ -60,7 +60,11 @@ impl Decoder {
         ledger: &mut Ledger,
     ) -> Result<(), Handover> {
         let reader = &mut self.readers[direction as usize];
-        while let Some(header) = reader.take(&mut input, 5) {
+        loop {
+            ledger.start_message(direction, reader.position(input));
+            let Some(header) = reader.take(&mut input, 5) else {
+                return Ok(());
+            };
             let [kind @ CHANGE_CIPHER_SPEC..=DATA, 3, _, high, low] = *header else {
                 return Err(Handover::Upgrade);
             };
@@ -116,7 +120,6 @@ impl Decoder {
                 _ => {}
             }
         }
-        Ok(())
     }
 }
 
@@ -150,14 +153,20 @@ mod tests {
 
     #[test]
     fn session_tickets_answer_no_request() {
+        // The records of the handshake and of a ticket, with their headers.
+        let (handshake, ticket) = (127, 255);
         let (began, retracted) = (
-            Event::ResponseBegan { id: 1 },
+            Event::ResponseBegan {
+                id: 1,
+                start: handshake,
+            },
             Event::ResponseRetracted { id: 1 },
         );
-        let response = Event::Response {
+        let response = |tickets: u64| Event::Response {
             id: 1,
             reply: Reply::Opaque,
             code: None,
+            start: handshake + tickets * ticket,
         };
         assert_eq!(
             events_after_request(&[250, 250]),
@@ -165,9 +174,9 @@ mod tests {
         );
         assert_eq!(
             events_after_request(&[250, 250, 90]),
-            [began.clone(), retracted, response.clone()]
+            [began.clone(), retracted, response(2)]
         );
-        assert_eq!(events_after_request(&[250, 90]), [began, response.clone()]);
-        assert_eq!(events_after_request(&[16_401, 16_401]), [response]);
+        assert_eq!(events_after_request(&[250, 90]), [began, response(0)]);
+        assert_eq!(events_after_request(&[16_401, 16_401]), [response(0)]);
     }
 }

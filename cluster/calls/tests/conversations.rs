@@ -66,7 +66,9 @@ fn trace(events: &[Event]) -> String {
     let mut trace = String::new();
     for event in events {
         match event {
-            Event::Request { id, name, is_write } => {
+            Event::Request {
+                id, name, is_write, ..
+            } => {
                 assert_eq!(has_begun.insert(id, false), None);
                 let name = match name {
                     Name::Request(template) => template.clone(),
@@ -75,8 +77,10 @@ fn trace(events: &[Event]) -> String {
                 trace += &format!("{id} > {name}{}\n", if *is_write { " (write)" } else { "" });
             }
             Event::ResponseRetracted { id } => assert_eq!(has_begun.insert(id, false), Some(true)),
-            Event::ResponseBegan { id } => assert_eq!(has_begun.insert(id, true), Some(false)),
-            Event::Response { id, reply, code } => {
+            Event::ResponseBegan { id, .. } => assert_eq!(has_begun.insert(id, true), Some(false)),
+            Event::Response {
+                id, reply, code, ..
+            } => {
                 assert!(has_begun.remove(id).is_some());
                 trace +=
                     format!("{id} < {reply:?} {}", code.as_deref().unwrap_or_default()).trim_end();
@@ -130,6 +134,87 @@ fn no_split_changes_the_events() {
     }
 }
 
+/// The starts of the decoded requests and of their responses.
+fn starts(events: Vec<Event>) -> Vec<(Direction, u64)> {
+    let mut decoded = Vec::new();
+    let starts = events.into_iter().filter_map(|event| match event {
+        Event::Request {
+            id,
+            name: Name::Request(_),
+            start,
+            ..
+        } => {
+            decoded.push(id);
+            Some((Direction::Request, start))
+        }
+        Event::Response {
+            id, start, reply, ..
+        } if decoded.contains(&id) && reply != Reply::Opaque => Some((Direction::Response, start)),
+        _ => None,
+    });
+    starts.collect()
+}
+
+#[test]
+fn no_split_moves_the_start_of_a_message() {
+    for script in SCRIPTS.iter() {
+        let pieces = script.pieces.iter();
+        let whole = pieces.map(|(direction, bytes)| (*direction, &bytes[..]));
+        let bytewise = whole
+            .clone()
+            .flat_map(|(direction, bytes)| bytes.chunks(1).map(move |byte| (direction, byte)));
+        assert_eq!(
+            starts(events(bytewise)),
+            starts(events(whole)),
+            "{}",
+            script.path.display()
+        );
+    }
+}
+
+#[test]
+fn pipelined_messages_start_at_their_first_bytes() {
+    let startup: &[u8] = b"\0\0\0\x0b\0\x03\0\0u\0\0";
+    let extended: &[u8] = b"P\0\0\0\x0d\0begin\0\0\0B\0\0\0\x06\0\0E\0\0\0\x05\0S\0\0\0\x04";
+    let ready: &[u8] = b"Z\0\0\0\x05I";
+    let completed: &[u8] = b"1\0\0\0\x042\0\0\0\x04C\0\0\0\x05\0Z\0\0\0\x05I";
+    // The openings of both sides, a request, and its response.
+    let protocols: [[&[u8]; 4]; 3] = [
+        [
+            b"",
+            b"",
+            b"PUT /a HTTP/1.1\r\nContent-Length: 2\r\n\r\nab",
+            b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n\r\n",
+        ],
+        [
+            b"",
+            b"",
+            b"*2\r\n$4\r\nMGET\r\n$1\r\na\r\n",
+            b"*1\r\n$2\r\nab\r\n",
+        ],
+        [startup, ready, extended, completed],
+    ];
+    for [login, welcome, request, response] in protocols {
+        let (requests, responses) = (request.repeat(2), response.repeat(2));
+        let pieces = [
+            (Direction::Request, login),
+            (Direction::Response, welcome),
+            (Direction::Request, &requests),
+            (Direction::Response, &responses),
+        ];
+        let expected = [
+            (Direction::Request, login.len()),
+            (Direction::Request, login.len() + request.len()),
+            (Direction::Response, welcome.len()),
+            (Direction::Response, welcome.len() + response.len()),
+        ];
+        assert_eq!(
+            starts(events(pieces)),
+            expected.map(|(direction, start)| (direction, start as u64))
+        );
+    }
+}
+
 proptest! {
     #![proptest_config(test_settings::seeded(test_settings::sample_or_all(1000, 200_000)))]
 
@@ -173,10 +258,11 @@ fn a_response_begins_before_its_reply_is_known() {
         id: 0,
         reply: Reply::Failure,
         code: Some("OOM".into()),
+        start: 0,
     };
     assert_eq!(
         events(pieces)[1..],
-        [Event::ResponseBegan { id: 0 }, failure]
+        [Event::ResponseBegan { id: 0, start: 0 }, failure]
     );
 }
 

@@ -55,9 +55,9 @@ pub mod internal {
     pub use crate::line_buffering::line_buffered_channel;
     pub use crate::net::dns::{Directory, LookupFault, LookupHits};
     pub use crate::net::network::{
-        address_of, catch_up, observe_payload, observe_segments, probe_half_open, set_directory,
-        take_lookup_hits, take_payload,
+        address_of, catch_up, control_observer, observe_payload, observe_segments, probe_half_open,
+        set_directory, take_lookup_hits, take_payload,
     };
-    pub use crate::net::observer::{SegmentObserver, TcpSegment};
+    pub use crate::net::observer::{Effects, SegmentObserver, TcpSegment};
     pub use crate::rootfs::{ROOTFS, list_in_image};
 }

@@ -19,6 +19,7 @@ use nix::errno::Errno;
 use nix::sys::eventfd::EventFd;
 use nix::sys::signal::SigSet;
 
+pub use crate::abi::page::WINDOW_SHIFT;
 use crate::abi::page::{self, Page, request};
 use crate::code::{Reply, Request};
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use sha1_smol::Sha1;
 
 use super::{Expected, MAX_STRING_BYTES};
-use crate::event::Name;
+use crate::event::{Direction, Name};
 use crate::ledger::{Handover, Ledger, enqueue};
 use crate::reader::Reader;
 use crate::resp::Header;
@@ -52,6 +52,9 @@ impl Commands {
                 }
                 self.needed_length = None;
                 self.reader.skip(2);
+            }
+            if self.strings_left == 0 {
+                ledger.start_message(Direction::Request, self.reader.position(input));
             }
             let Some(line) = self.reader.line(&mut input) else {
                 return Ok(());

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::{Expected, MAX_STRING_BYTES};
-use crate::event::Reply;
+use crate::event::{Direction, Reply};
 use crate::ledger::Ledger;
 use crate::reader::Reader;
 use crate::resp::{Header, error_code, is_unavailable};
@@ -56,6 +56,9 @@ impl Responses {
                 self.reader.skip(2);
                 self.read_text(&text, is_error);
             } else {
+                if self.values_left == 0 {
+                    ledger.start_message(Direction::Response, self.reader.position(input));
+                }
                 let Some(line) = self.reader.line(&mut input) else {
                     return Some(());
                 };

@@ -3,10 +3,12 @@
 use std::ops::ControlFlow;
 
 use super::call::{Call, End, Subject};
+use super::message::{Interruption, Message};
 use super::requests::Requests;
-use super::segment::{ACK, RST, SYN, Segment};
+use super::segment::{ACK, RST, SYN, Segment, Window};
 use super::stream::Stream;
 use crate::event::Direction;
+use crate::http;
 
 /// A caller that stops connecting sends nothing. Each timeout of a SYN is at most a second longer than all timeouts
 /// before it together, so the caller has stopped if it is silent for that long and this time.
@@ -16,11 +18,13 @@ const HALF_CLOSED_US: u64 = 120_000_000;
 
 /// Its methods return [`ControlFlow::Break`] once the connection and all its calls have ended.
 #[derive(Debug)]
-pub(super) struct Connection {
+pub(crate) struct Connection {
     opened_us: u64,
     /// The time of the caller's latest segment.
     pub active_us: u64,
     outgoing: Stream,
+    /// The caller's receive window.
+    window: Window,
     state: State,
 }
 
@@ -33,8 +37,17 @@ enum State {
 #[derive(Debug)]
 struct Established {
     incoming: Stream,
+    /// The callee's receive window.
+    window: Window,
     requests: Requests,
     caller: Caller,
+}
+
+impl Established {
+    /// Whether the caller has seen the callee's FIN, and all responses before it.
+    fn is_finished(&self) -> bool {
+        self.incoming.is_finished() && !self.requests.has_pending(Direction::Response)
+    }
 }
 
 /// A FIN does not tell whether the caller still reads. Its reaction to further data does: an acknowledgement or a reset.
@@ -58,6 +71,7 @@ impl Connection {
             opened_us: now_us,
             active_us: now_us,
             outgoing: Stream::new(syn),
+            window: Window::new(syn),
             state: State::Connecting,
         }
     }
@@ -72,6 +86,7 @@ impl Connection {
         &mut self,
         now_us: u64,
         segment: &Segment,
+        is_stoppable: bool,
         ended: &mut Vec<Call>,
     ) -> ControlFlow<()> {
         self.active_us = now_us;
@@ -91,17 +106,20 @@ impl Connection {
             }
             return ControlFlow::Break(());
         }
+        self.window.update(segment);
+        let frontier = is_stoppable.then(|| self.outgoing.frontier());
+        (self.outgoing).receive(segment, |bytes| {
+            (open.requests).push(now_us, Direction::Request, bytes, frontier, ended)
+        });
+        if open.is_finished() {
+            open.requests.close(now_us, ended);
+        }
         let Established {
             incoming,
             requests,
             caller,
+            ..
         } = &mut **open;
-        (self.outgoing).receive(segment, |bytes| {
-            requests.push(now_us, Direction::Request, bytes, ended)
-        });
-        if incoming.is_finished() {
-            requests.close(now_us, ended);
-        }
         match *caller {
             Caller::Accepted | Caller::Reading if self.outgoing.is_finished() => {
                 *caller = Caller::Closing {
@@ -115,7 +133,9 @@ impl Connection {
                 ..
             } if incoming.ahead(segment.acknowledged) > 0 => {
                 *caller = Caller::HalfClosed;
-                incoming.release(|bytes| requests.push(data_us, Direction::Response, bytes, ended));
+                incoming.release(|bytes| {
+                    requests.push(data_us, Direction::Response, bytes, None, ended)
+                });
             }
             _ => {}
         }
@@ -127,6 +147,7 @@ impl Connection {
         &mut self,
         now_us: u64,
         segment: &Segment,
+        is_stoppable: bool,
         ended: &mut Vec<Call>,
     ) -> ControlFlow<()> {
         let State::Established(open) = &mut self.state else {
@@ -134,33 +155,101 @@ impl Connection {
         };
         let Established {
             incoming,
+            window,
             requests,
             caller,
         } = &mut **open;
         if segment.has(RST) {
-            if !incoming.is_in_window(segment.sequence) {
+            // A reset behind a stopped response reaches the caller later, as an interruption.
+            if !incoming.is_in_window(segment.sequence) || requests.has_pending(Direction::Response)
+            {
                 return ControlFlow::Continue(());
             }
-            match caller {
-                Caller::Closing { .. } => self.abandon(now_us, ended),
-                _ => requests.fail(now_us, "reset", ended),
-            }
-            return ControlFlow::Break(());
+            return self.interrupt(now_us, Interruption::Reset, ended);
         }
         if segment.has(SYN) {
             return ControlFlow::Continue(());
         }
+        window.update(segment);
         if let Caller::Closing { data_us, .. } = caller {
             incoming.store(segment);
             if incoming.stored_bytes() > 0 {
                 data_us.get_or_insert(now_us);
             }
         } else {
+            let frontier = is_stoppable.then(|| incoming.frontier());
             incoming.receive(segment, |bytes| {
-                requests.push(now_us, Direction::Response, bytes, ended)
+                requests.push(now_us, Direction::Response, bytes, frontier, ended)
             });
         }
         self.handle_callee_fin(now_us, ended)
+    }
+
+    fn established(&self) -> Option<&Established> {
+        match &self.state {
+            State::Connecting => None,
+            State::Established(open) => Some(open),
+        }
+    }
+
+    /// By [`Direction`], the sequence number of each stream's next byte, and the window of its receiver.
+    pub fn streams(&self) -> Option<[(u32, Window); 2]> {
+        let open = self.established()?;
+        Some([
+            (self.outgoing.next_sequence(), open.window),
+            (open.incoming.next_sequence(), self.window),
+        ])
+    }
+
+    /// The sequence number at which the response to an HTTP request starts, once all earlier responses have passed.
+    pub fn response_start(&self, id: u64) -> Option<u32> {
+        let open = self.established()?;
+        (open.requests.is_response_next(id)).then(|| open.incoming.next_sequence())
+    }
+
+    /// Lets the pending messages of a direction pass, up to the first that `stops`.
+    pub fn pass_until(
+        &mut self,
+        now_us: u64,
+        direction: Direction,
+        mut stops: impl FnMut(Message) -> bool,
+        ended: &mut Vec<Call>,
+    ) -> ControlFlow<()> {
+        if let State::Established(open) = &mut self.state {
+            let (requests, is_read) = (
+                &mut open.requests,
+                !matches!(open.caller, Caller::Closing { .. }),
+            );
+            while requests.has_pending(direction)
+                && !requests.stoppable(direction).is_some_and(&mut stops)
+            {
+                requests.pass(now_us, direction, is_read, ended);
+            }
+        }
+        self.handle_callee_fin(now_us, ended)
+    }
+
+    /// Ends the connection as its caller sees the interruption.
+    pub fn interrupt(
+        &mut self,
+        now_us: u64,
+        interruption: Interruption,
+        ended: &mut Vec<Call>,
+    ) -> ControlFlow<()> {
+        match &mut self.state {
+            State::Established(open) if !matches!(open.caller, Caller::Closing { .. }) => {
+                match interruption {
+                    Interruption::Reset => open.requests.fail(now_us, "reset", ended),
+                    Interruption::Response { id, status } => {
+                        let (reply, code) = http::outcome(status);
+                        ended.extend(open.requests.answer(now_us, id, reply, code));
+                        open.requests.fail(now_us, "closed", ended);
+                    }
+                }
+            }
+            _ => self.abandon(now_us, ended),
+        }
+        ControlFlow::Break(())
     }
 
     fn handle_syn_reply(
@@ -174,8 +263,14 @@ impl Connection {
                 return self.fail_to_connect(now_us, "closed port", ended);
             }
             if segment.has(SYN) {
+                self.window.acknowledged = segment.payload_sequence();
+                // Windows are scaled only if both sides offer it.
+                if segment.window_shift.is_none() {
+                    self.window.shift = 0;
+                }
                 self.state = State::Established(Box::new(Established {
                     incoming: Stream::new(segment),
+                    window: Window::new(segment),
                     requests: Requests::new(self.opened_us, now_us),
                     caller: Caller::Accepted,
                 }));
@@ -187,7 +282,7 @@ impl Connection {
     /// Once the callee's stream has ended, no call can be answered.
     fn handle_callee_fin(&mut self, now_us: u64, ended: &mut Vec<Call>) -> ControlFlow<()> {
         if let State::Established(open) = &mut self.state
-            && open.incoming.is_finished()
+            && open.is_finished()
         {
             match open.caller {
                 Caller::Closing { .. } => self.abandon(now_us, ended),
@@ -255,10 +350,9 @@ impl Connection {
     }
 
     pub fn stored_bytes(&self) -> usize {
-        let incoming = match &self.state {
-            State::Connecting => 0,
-            State::Established(open) => open.incoming.stored_bytes(),
-        };
+        let incoming = self
+            .established()
+            .map_or(0, |open| open.incoming.stored_bytes());
         incoming + self.outgoing.stored_bytes()
     }
 

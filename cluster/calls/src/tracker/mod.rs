@@ -9,8 +9,9 @@
 
 mod call;
 mod connection;
+mod message;
 mod requests;
-mod segment;
+pub(crate) mod segment;
 mod stream;
 
 use std::collections::BTreeMap;
@@ -19,8 +20,11 @@ use std::ops::ControlFlow;
 
 pub use call::{Call, End, Subject};
 use connection::Connection;
+pub(crate) use message::{Examination, Interruption, Message};
 pub use segment::Segment;
 use segment::{ACK, SYN};
+
+use crate::event::Direction;
 
 /// At this number of connections, the quarter that has been idle for longest is forgotten.
 const MAX_CONNECTIONS: usize = 1 << 16;
@@ -29,11 +33,19 @@ const MAX_STORED_BYTES: usize = 32 << 20;
 const EXPIRY_INTERVAL_US: u64 = 1_000_000;
 
 /// The caller's and the callee's address and port, packed for fast comparison.
-type Key = (u64, u64);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Key(u64, u64);
 
-fn key(caller: SocketAddrV4, callee: SocketAddrV4) -> Key {
+pub(crate) fn key(caller: SocketAddrV4, callee: SocketAddrV4) -> Key {
     let pack = |end: SocketAddrV4| u64::from(end.ip().to_bits()) << 16 | u64::from(end.port());
-    (pack(caller), pack(callee))
+    Key(pack(caller), pack(callee))
+}
+
+impl Key {
+    /// The caller and the callee.
+    pub fn ends(self) -> [SocketAddrV4; 2] {
+        [self.0, self.1].map(|end| SocketAddrV4::new(((end >> 16) as u32).into(), end as u16))
+    }
 }
 
 /// Each connection has a tag of type `T`, which comes back with its calls.
@@ -45,6 +57,8 @@ pub struct Tracker<T> {
     /// The calls that the current step of a connection has ended.
     untagged: Vec<Call>,
     ended: Vec<(T, Call)>,
+    /// Whether the messages that are read wait for [`Tracker::pass_until`].
+    pub(crate) is_stoppable: bool,
 }
 
 impl<T> Default for Tracker<T> {
@@ -55,6 +69,7 @@ impl<T> Default for Tracker<T> {
             next_expiry_us: 0,
             untagged: Vec::new(),
             ended: Vec::new(),
+            is_stoppable: false,
         }
     }
 }
@@ -72,16 +87,22 @@ impl<T: Copy> Tracker<T> {
                 self.connections.insert(key, (tag(), connection));
             }
         }
+        self.sent_on(now_us, key, segment);
+    }
+
+    pub(crate) fn sent_on(&mut self, now_us: u64, key: Key, segment: &Segment) {
+        let is_stoppable = self.is_stoppable;
         self.step(key, |connection, ended| {
-            connection.sent(now_us, segment, ended)
+            connection.sent(now_us, segment, is_stoppable, ended)
         });
     }
 
     /// Reads a segment as it reaches its receiver.
     pub fn delivered(&mut self, now_us: u64, segment: &Segment) {
         let key = key(segment.to, segment.from);
+        let is_stoppable = self.is_stoppable;
         self.step(key, |connection, ended| {
-            connection.delivered(now_us, segment, ended)
+            connection.delivered(now_us, segment, is_stoppable, ended)
         });
     }
 
@@ -112,6 +133,29 @@ impl<T: Copy> Tracker<T> {
                 connection.list_unanswered(now_us, false, &mut calls);
                 calls.into_iter().map(|call| (*tag, call))
             })
+    }
+
+    pub(crate) fn connection(&self, key: Key) -> Option<&(T, Connection)> {
+        self.connections.get(&key)
+    }
+
+    /// Lets the pending messages of one direction pass, up to the first that `stops`.
+    pub(crate) fn pass_until(
+        &mut self,
+        now_us: u64,
+        key: Key,
+        direction: Direction,
+        stops: impl FnMut(Message) -> bool,
+    ) {
+        self.step(key, |connection, ended| {
+            connection.pass_until(now_us, direction, stops, ended)
+        });
+    }
+
+    pub(crate) fn interrupt(&mut self, now_us: u64, key: Key, interruption: Interruption) {
+        self.step(key, |connection, ended| {
+            connection.interrupt(now_us, interruption, ended)
+        });
     }
 
     fn step(

@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::call::{Call, End, Subject};
+use super::message::{Examination, Message, Pending};
+use super::stream::Frontier;
 use crate::conversation::Conversation;
 use crate::event::{Direction, Event, Name, Reply};
 
@@ -21,6 +23,8 @@ pub(super) struct Requests {
     /// The start and the end of connecting and logging in, until the first request.
     setup: Option<(u64, u64)>,
     has_answered: bool,
+    /// The messages that have not passed yet, by [`Direction`]. A response counts for its call only once it has passed.
+    pending: [VecDeque<Pending>; 2],
 }
 
 #[derive(Debug, Clone)]
@@ -32,6 +36,7 @@ struct Request {
     started_us: u64,
     sent_us: u64,
     response_began_us: Option<u64>,
+    examination: Examination,
 }
 
 impl Requests {
@@ -42,11 +47,24 @@ impl Requests {
             waiting: VecDeque::new(),
             setup: Some((opened_us, accepted_us)),
             has_answered: false,
+            pending: Default::default(),
         }
     }
 
-    /// Reads the next bytes of one direction.
-    pub fn push(&mut self, now_us: u64, direction: Direction, bytes: &[u8], ended: &mut Vec<Call>) {
+    /// Reads the next bytes of one direction. With their `frontier`, the messages in them wait for [`Requests::pass`].
+    pub fn push(
+        &mut self,
+        now_us: u64,
+        direction: Direction,
+        bytes: &[u8],
+        frontier: Option<Frontier>,
+        ended: &mut Vec<Call>,
+    ) {
+        let length = self.conversation.length(direction);
+        let stop_for = |of: Direction, start: u64| {
+            let offset = (of == direction).then(|| start.saturating_sub(length))?;
+            Some(frontier?.stop_for(offset))
+        };
         let mut events = std::mem::take(&mut self.events);
         let decode = AssertUnwindSafe(|| self.conversation.push(direction, bytes, &mut events));
         // A bug in a decoder must not stop the switch, on whose thread it runs.
@@ -56,23 +74,112 @@ impl Requests {
         }
         for event in events.drain(..) {
             match event {
-                Event::Request { id, name, is_write } => self.begin(now_us, id, name, is_write),
-                Event::ResponseBegan { id } => {
-                    if let Some(index) = self.position(id) {
-                        self.waiting[index].response_began_us.get_or_insert(now_us);
+                Event::Request {
+                    id,
+                    name,
+                    is_write,
+                    start,
+                } => {
+                    self.begin(now_us, id, name, is_write);
+                    if let stop @ Some(_) = stop_for(Direction::Request, start) {
+                        let request = Pending {
+                            id,
+                            stop,
+                            reply: None,
+                        };
+                        self.pending[Direction::Request as usize].push_back(request);
                     }
                 }
+                Event::ResponseBegan { id, start } => {
+                    let stop = stop_for(Direction::Response, start);
+                    self.receive(
+                        now_us,
+                        Pending {
+                            id,
+                            stop,
+                            reply: None,
+                        },
+                        ended,
+                    );
+                }
                 Event::ResponseRetracted { id } => {
+                    self.pending[Direction::Response as usize].pop_back_if(|last| last.id == id);
                     if let Some(index) = self.position(id) {
                         self.waiting[index].response_began_us = None;
                     }
                 }
-                Event::Response { id, reply, code } => {
-                    ended.extend(self.answer(now_us, id, reply, code));
+                Event::Response {
+                    id,
+                    reply,
+                    code,
+                    start,
+                } => {
+                    let (stop, reply) = (stop_for(Direction::Response, start), Some((reply, code)));
+                    self.receive(now_us, Pending { id, stop, reply }, ended);
                 }
             }
         }
         self.events = events;
+    }
+
+    /// Queues a response if it can be stopped, or if it follows another that has not passed.
+    fn receive(&mut self, now_us: u64, response: Pending, ended: &mut Vec<Call>) {
+        let pending = &mut self.pending[Direction::Response as usize];
+        match pending.back_mut() {
+            Some(last) if last.id == response.id => last.reply = response.reply,
+            None if response.stop.is_none() => self.apply(now_us, response, ended),
+            _ => pending.push_back(response),
+        }
+    }
+
+    fn apply(&mut self, now_us: u64, response: Pending, ended: &mut Vec<Call>) {
+        if let Some((reply, code)) = response.reply {
+            ended.extend(self.answer(now_us, response.id, reply, code));
+        } else if let Some(index) = self.position(response.id) {
+            self.waiting[index].response_began_us.get_or_insert(now_us);
+        }
+    }
+
+    /// Whether a message was read, and has not passed.
+    pub fn has_pending(&self, direction: Direction) -> bool {
+        !self.pending[direction as usize].is_empty()
+    }
+
+    /// The oldest pending message of a direction, if it can be stopped and its call still waits.
+    pub fn stoppable(&mut self, direction: Direction) -> Option<Message<'_>> {
+        let pending = self.pending[direction as usize].front()?;
+        let index = self.position(pending.id)?;
+        let request = &mut self.waiting[index];
+        Some(Message {
+            direction,
+            id: pending.id,
+            stop: pending.stop?,
+            is_decided: direction == Direction::Request || pending.reply.is_some(),
+            is_http: self.conversation.is_http(),
+            name: &request.name,
+            examination: &mut request.examination,
+        })
+    }
+
+    /// Lets the oldest pending message of a direction pass. A response counts only if `is_read` by the caller.
+    pub fn pass(
+        &mut self,
+        now_us: u64,
+        direction: Direction,
+        is_read: bool,
+        ended: &mut Vec<Call>,
+    ) {
+        if let Some(message) = self.pending[direction as usize].pop_front()
+            && direction == Direction::Response
+            && is_read
+        {
+            self.apply(now_us, message, ended);
+        }
+    }
+
+    /// Whether the callee's next byte would start the response to this HTTP request.
+    pub fn is_response_next(&self, id: u64) -> bool {
+        !self.has_pending(Direction::Response) && self.conversation.is_response_next(id)
     }
 
     fn begin(&mut self, now_us: u64, id: u64, name: Name, is_write: bool) {
@@ -90,6 +197,7 @@ impl Requests {
             started_us: now_us.saturating_sub(setup_us),
             sent_us: now_us,
             response_began_us: None,
+            examination: Examination::default(),
         });
     }
 
@@ -97,7 +205,13 @@ impl Requests {
         (self.waiting.binary_search_by_key(&id, |request| request.id)).ok()
     }
 
-    fn answer(&mut self, now_us: u64, id: u64, reply: Reply, code: Option<String>) -> Option<Call> {
+    pub fn answer(
+        &mut self,
+        now_us: u64,
+        id: u64,
+        reply: Reply,
+        code: Option<String>,
+    ) -> Option<Call> {
         let request = self.waiting.remove(self.position(id)?)?;
         if request.name != Name::Login {
             self.has_answered = true;
@@ -154,6 +268,7 @@ impl Requests {
     pub fn lose_position(&mut self) {
         self.conversation.give_up();
         self.waiting.clear();
+        self.pending = Default::default();
     }
 }
 

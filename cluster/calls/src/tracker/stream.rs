@@ -2,12 +2,28 @@
 
 use std::collections::BTreeMap;
 
-use super::segment::{FIN, Segment};
+use super::segment::{FIN, Segment, distance};
 
 /// No receive window is larger, so a segment further ahead belongs to another connection.
 const MAX_WINDOW: i64 = 1 << 26;
 /// The memory that a stored segment needs besides its payload.
 const SEGMENT_OVERHEAD: usize = 64;
+
+/// The first byte of a stream that its receiver cannot have read.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Frontier {
+    sequence: u32,
+    /// Whether later bytes have passed already.
+    has_gap: bool,
+}
+
+impl Frontier {
+    /// The sequence number at which the stream can be stopped, for a message that starts `offset` bytes after the frontier.
+    pub fn stop_for(self, offset: u64) -> u32 {
+        let offset = if self.has_gap { 0 } else { offset };
+        self.sequence.wrapping_add(offset as u32)
+    }
+}
 
 /// Yields each byte once and in order. An *offset* counts bytes from the stream's start, and does not wrap around.
 #[derive(Debug, Default)]
@@ -34,10 +50,22 @@ impl Stream {
         self.origin == syn.payload_sequence()
     }
 
+    /// The sequence number of the next byte.
+    pub fn next_sequence(&self) -> u32 {
+        self.origin.wrapping_add(self.next as u32)
+    }
+
     /// The distance of a sequence number from the next byte.
     pub fn ahead(&self, sequence: u32) -> i64 {
-        let expected = self.origin.wrapping_add(self.next as u32);
-        sequence.wrapping_sub(expected).cast_signed().into()
+        distance(self.next_sequence(), sequence)
+    }
+
+    /// The position of the bytes that the next segment yields.
+    pub fn frontier(&self) -> Frontier {
+        Frontier {
+            sequence: self.next_sequence(),
+            has_gap: !self.stored.is_empty(),
+        }
     }
 
     /// Whether an acknowledgement is for this stream's SYN, with or without the data in it.

@@ -20,6 +20,8 @@ fn segment(sequence: u32, flags: u8, payload: &[u8]) -> Segment<'_> {
         sequence,
         acknowledged: 0,
         flags,
+        window: 0,
+        window_shift: None,
         payload,
     }
 }

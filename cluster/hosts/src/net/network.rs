@@ -260,6 +260,14 @@ pub fn observe_segments(network: &Network, observer: Box<dyn SegmentObserver>) {
     network.with_switch(|switch| switch.observer = Some(observer));
 }
 
+/// Runs a closure that changes the observer. The observer has been shown all that the hosts have sent before, and is woken after.
+pub fn control_observer<R: Send + 'static>(
+    network: &Network,
+    change: impl FnOnce() -> R + Send + 'static,
+) -> R {
+    network.with_switch(|switch| switch.control_observer(change))
+}
+
 /// Returns when the observer has been shown all that the hosts have sent so far.
 pub fn catch_up(network: &Network) {
     network.with_switch(Switch::catch_up);

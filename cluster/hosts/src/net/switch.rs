@@ -21,7 +21,6 @@ use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTime
 use nix::sys::eventfd::EventFd;
 use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
-use nix::unistd;
 use paxosctl_faults::link::{
     DelayQueue, HoldQueue, LinkHits, LinkHolds, LinkRules, PacketPorts, Side, Verdict,
 };
@@ -30,7 +29,7 @@ use paxosctl_sim::guest;
 
 use super::dns::{self, Directory, LookupHits, Zone};
 use super::link::{Link, LinkTraffic, OtherPortTraffic};
-use super::observer::SegmentObserver;
+use super::observer::{Effects, SegmentObserver};
 use super::packet;
 use super::subnet::Subnet;
 use super::tcp::{Segment, half_open_probe, has_payload};
@@ -74,6 +73,7 @@ pub(crate) struct Switch {
     /// Whether data was delivered from an observed host, and to one.
     pub payload: (bool, bool),
     pub observer: Option<Box<dyn SegmentObserver>>,
+    effects: Effects,
 }
 
 /// A current or former host of the network.
@@ -138,6 +138,7 @@ impl Switch {
             lookup_hits: LookupHits::new(),
             payload: (false, false),
             observer: None,
+            effects: Effects::default(),
         })
     }
 
@@ -321,7 +322,8 @@ impl Switch {
             for (to, receiver) in devices.clone() {
                 let is_direct = self.links[from][to].is_healthy()
                     && !self.connections.awaits_reset(from)
-                    && self.hosts[from].is_observed == self.hosts[to].is_observed;
+                    && self.hosts[from].is_observed == self.hosts[to].is_observed
+                    && !(self.observer.as_ref()).is_some_and(|tap| tap.intercepts(from, to));
                 guest::bypass(sender, receiver, is_direct);
             }
         }
@@ -379,7 +381,9 @@ impl Switch {
             return self.inject(from, &response);
         }
         let to = self.by_address.get(&address).copied();
-        self.show(frame, |tap, at, segment| tap.sent(at, from, to, segment));
+        self.show(frame, |tap, at, segment, effects| {
+            tap.sent(at, from, to, segment, effects)
+        });
         let Some(to) = to else {
             return self.forward_unassigned(from, address, frame);
         };
@@ -455,7 +459,7 @@ impl Switch {
         } else if !self.hosts.iter().any(|host| host.subnet.has(address))
             && let Some(reply) = packet::unreachable(frame)
         {
-            self.show(frame, |tap, at, segment| tap.unreachable(at, segment));
+            self.show(frame, |tap, at, segment, _| tap.unreachable(at, segment));
             self.inject(from, &reply);
         }
     }
@@ -509,11 +513,12 @@ impl Switch {
         self.write(host, frame);
     }
 
-    /// Hands a frame to a host, and returns whether the host took it.
+    /// Hands a frame to a host, and returns whether the host or the observer took it.
     fn write(&mut self, host: usize, frame: &[u8]) -> bool {
-        self.show(frame, |tap, at, segment| tap.delivered(at, segment));
-        let device = self.hosts[host].device.as_ref();
-        device.is_some_and(|device| unistd::write(device, frame).is_ok())
+        let passes = self.show(frame, |tap, at, segment, effects| {
+            tap.arrive(at, segment, effects)
+        });
+        passes == Some(false) || self.write_device(host, frame)
     }
 
     /// Passes a frame on from one side of its link.
@@ -541,7 +546,7 @@ impl Switch {
         link.count_lost(frame);
     }
 
-    /// Passes on the delayed frames that are due, and sets the timer for the next.
+    /// Passes on the delayed frames and wakes the observer if they are due, and sets the timer.
     fn release_due(&mut self) {
         if self.delayed.next_due().is_some() {
             let now = monotonic();
@@ -551,7 +556,15 @@ impl Switch {
                 self.leave_side(held.route, held.passed, &held.frame);
             }
         }
-        let next = self.delayed.next_due();
+        if self.effects.wake_at.is_some_and(|at| at <= monotonic()) {
+            self.wake_observer();
+        }
+        let next = self
+            .delayed
+            .next_due()
+            .into_iter()
+            .chain(self.effects.wake_at)
+            .min();
         if let Some(at) = next
             && self.alarm != next
         {

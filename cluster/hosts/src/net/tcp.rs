@@ -1,6 +1,8 @@
-//! Parses TCP segments and builds the resets for a connection that does not exist (RFC 9293, 3.10.7).
+//! Parses and encodes TCP segments, and builds the resets for a connection that does not exist (RFC 9293, 3.10.7).
 
 use std::net::{Ipv4Addr, SocketAddrV4};
+
+use paxosctl_sim::guest;
 
 use super::observer::TcpSegment;
 use super::packet::{Datagram, MIN_IP_HEADER, MIN_TCP_HEADER, TCP, VNET_HEADER, checksum_fold};
@@ -21,12 +23,6 @@ pub(crate) struct Segment<'a> {
 pub(crate) fn has_payload(frame: &[u8]) -> bool {
     Segment::parse(frame).is_some_and(|segment| !segment.payload.is_empty())
         || Datagram::parse(frame).is_some()
-}
-
-/// One direction of a connection: its addresses with their ports.
-struct Endpoints<'a> {
-    from: (&'a [u8], &'a [u8]),
-    to: (&'a [u8], &'a [u8]),
 }
 
 impl<'a> Segment<'a> {
@@ -58,7 +54,27 @@ impl<'a> Segment<'a> {
             sequence: self.u32_at(4),
             acknowledged: self.u32_at(8),
             flags: self.tcp[13],
+            window: u16::from_be_bytes([self.tcp[14], self.tcp[15]]),
+            window_shift: self.window_shift(),
             payload: self.payload,
+        }
+    }
+
+    /// The window scale option of a SYN (RFC 7323, section 2.2).
+    fn window_shift(&self) -> Option<u8> {
+        const NO_OPERATION: u8 = 1;
+        const WINDOW_SCALE: u8 = 3;
+        if !self.has(SYN) {
+            return None;
+        }
+        let mut options = &self.tcp[MIN_TCP_HEADER..];
+        loop {
+            options = match *options {
+                [WINDOW_SCALE, 3, shift, ..] => return Some(shift),
+                [NO_OPERATION, ..] => &options[1..],
+                [2..=255, length @ 2..=255, ..] => options.get(usize::from(length)..)?,
+                _ => return guest::is_simulated().then_some(guest::WINDOW_SHIFT),
+            };
         }
     }
 
@@ -101,69 +117,100 @@ impl<'a> Segment<'a> {
         let length =
             self.payload.len() as u32 + u32::from(self.has(SYN)) + u32::from(self.has(FIN));
         let next = self.u32_at(4).wrapping_add(length);
-        self.reversed().segment(0, next, RST | ACK)
+        let TcpSegment { from, to, .. } = self.fields();
+        control_frame(to, from, 0, next, RST | ACK)
     }
 
     /// The reset from a receiver that does not know the connection.
     pub fn reset_to_sender(&self) -> Vec<u8> {
-        self.reversed().segment(self.u32_at(8), 0, RST)
+        let TcpSegment {
+            from,
+            to,
+            acknowledged,
+            ..
+        } = self.fields();
+        control_frame(to, from, acknowledged, 0, RST)
     }
 
     /// The reset from a sender that no longer knows the connection.
     pub fn reset_to_receiver(&self) -> Vec<u8> {
-        let ends = Endpoints {
-            from: (&self.ip[12..16], &self.tcp[0..2]),
-            to: (&self.ip[16..20], &self.tcp[2..4]),
-        };
-        ends.segment(self.u32_at(4), self.u32_at(8), RST | ACK)
+        let TcpSegment {
+            from,
+            to,
+            sequence,
+            acknowledged,
+            ..
+        } = self.fields();
+        control_frame(from, to, sequence, acknowledged, RST | ACK)
     }
 
     fn u32_at(&self, at: usize) -> u32 {
         let bytes = &self.tcp[at..at + 4];
         u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]])
     }
-
-    fn reversed(&self) -> Endpoints<'_> {
-        Endpoints {
-            from: (&self.ip[16..20], &self.tcp[2..4]),
-            to: (&self.ip[12..16], &self.tcp[0..2]),
-        }
-    }
 }
 
 /// A SYN for an open connection. Its receiver answers with an ACK, which a host that has lost the connection resets (RFC 9293, 3.5.1).
 pub(crate) fn half_open_probe(from: SocketAddrV4, to: SocketAddrV4) -> Vec<u8> {
-    let ends = Endpoints {
-        from: (&from.ip().octets(), &from.port().to_be_bytes()),
-        to: (&to.ip().octets(), &to.port().to_be_bytes()),
-    };
-    ends.segment(0, 0, SYN)
+    control_frame(from, to, 0, 0, SYN)
 }
 
-impl Endpoints<'_> {
-    fn segment(&self, sequence: u32, acknowledged: u32, flags: u8) -> Vec<u8> {
+/// A segment without a window or a payload.
+fn control_frame(
+    from: SocketAddrV4,
+    to: SocketAddrV4,
+    sequence: u32,
+    acknowledged: u32,
+    flags: u8,
+) -> Vec<u8> {
+    let segment = TcpSegment {
+        from,
+        to,
+        sequence,
+        acknowledged,
+        flags,
+        window: 0,
+        window_shift: None,
+        payload: &[],
+    };
+    segment.to_frame()
+}
+
+impl TcpSegment<'_> {
+    /// Encodes the segment without options. Its payload must fit into one packet.
+    pub fn to_frame(&self) -> Vec<u8> {
+        let tcp_length = (MIN_TCP_HEADER + self.payload.len()) as u16;
         let mut ip = [0; MIN_IP_HEADER];
         ip[0] = 0x45;
-        ip[2..4].copy_from_slice(&((MIN_IP_HEADER + MIN_TCP_HEADER) as u16).to_be_bytes());
+        ip[2..4].copy_from_slice(&(MIN_IP_HEADER as u16 + tcp_length).to_be_bytes());
         ip[8] = 64;
         ip[9] = TCP;
-        ip[12..16].copy_from_slice(self.from.0);
-        ip[16..20].copy_from_slice(self.to.0);
+        ip[12..16].copy_from_slice(&self.from.ip().octets());
+        ip[16..20].copy_from_slice(&self.to.ip().octets());
         let sum = !checksum_fold(&ip);
         ip[10..12].copy_from_slice(&sum.to_be_bytes());
 
         let mut tcp = [0; MIN_TCP_HEADER];
-        tcp[0..2].copy_from_slice(self.from.1);
-        tcp[2..4].copy_from_slice(self.to.1);
-        tcp[4..8].copy_from_slice(&sequence.to_be_bytes());
-        tcp[8..12].copy_from_slice(&acknowledged.to_be_bytes());
+        tcp[0..2].copy_from_slice(&self.from.port().to_be_bytes());
+        tcp[2..4].copy_from_slice(&self.to.port().to_be_bytes());
+        tcp[4..8].copy_from_slice(&self.sequence.to_be_bytes());
+        tcp[8..12].copy_from_slice(&self.acknowledged.to_be_bytes());
         tcp[12] = (MIN_TCP_HEADER as u8 / 4) << 4;
-        tcp[13] = flags;
-        // The checksum includes the pseudo-header.
-        let pseudo = [&ip[12..20], &[0, TCP, 0, MIN_TCP_HEADER as u8], &tcp].concat();
+        tcp[13] = self.flags;
+        tcp[14..16].copy_from_slice(&self.window.to_be_bytes());
+        // The checksum includes the pseudo-header, and pads a last odd byte.
+        let pseudo = [
+            &ip[12..20],
+            &[0, TCP],
+            &tcp_length.to_be_bytes(),
+            &tcp,
+            self.payload,
+            &[0],
+        ]
+        .concat();
         let sum = !checksum_fold(&pseudo);
         tcp[16..18].copy_from_slice(&sum.to_be_bytes());
-        [&[0; VNET_HEADER][..], &ip, &tcp].concat()
+        [&[0; VNET_HEADER][..], &ip, &tcp, self.payload].concat()
     }
 }
 

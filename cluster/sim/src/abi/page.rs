@@ -16,6 +16,9 @@ pub const HYPERCALL: i64 = 0x5349;
 /// The room for the reply to [`request::CODE`].
 pub const REPLY_BYTES: usize = 64 << 10;
 
+/// The window scale of all simulated TCP connections. Their SYNs have no option for it.
+pub const WINDOW_SHIFT: u8 = 7;
+
 pub mod request {
     pub const ATTACH: u64 = 0;
     pub const BYPASS: u64 = 1;

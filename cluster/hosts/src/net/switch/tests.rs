@@ -2,6 +2,7 @@ use std::os::fd::{AsFd, AsRawFd};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};
+use nix::unistd;
 use paxosctl_faults::link::{Distribution, LinkFault, Rule};
 
 use super::*;

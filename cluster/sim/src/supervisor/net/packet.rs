@@ -5,6 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use nix::errno::Errno;
 
+use crate::abi::page::WINDOW_SHIFT;
+
 pub const FIN: u8 = 0x01;
 pub const SYN: u8 = 0x02;
 pub const RST: u8 = 0x04;
@@ -12,8 +14,6 @@ pub const ACK: u8 = 0x10;
 
 /// The payload of one segment on an Ethernet. A longer one is a GSO packet, which the switch may split.
 pub const MSS: usize = 1448;
-/// All connections use this window scale.
-const WINDOW_SHIFT: u32 = 7;
 
 const VIRTIO_HEADER: usize = 10;
 const GSO_TCPV4: u8 = 1;

@@ -30,6 +30,17 @@ pub(super) enum Callee {
     Other,
 }
 
+impl Callee {
+    /// `hosts` are the names by number.
+    pub fn name(self, hosts: &[String]) -> String {
+        match self {
+            Callee::Host(host) => hosts[host].clone(),
+            Callee::Address(address) => address.to_string(),
+            Callee::Other => OTHER.to_owned(),
+        }
+    }
+}
+
 /// A [`CallKind`] without its texts.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Kind {
@@ -58,16 +69,38 @@ pub(super) struct Kinds {
 }
 
 impl Kinds {
-    pub fn classify(&mut self, route: Route, call: Call) -> Kind {
-        let (level, label) = match call.subject {
-            Subject::Connect => (CallLevel::Connection, Label::Connect),
-            Subject::Request(Name::Login) => (CallLevel::Connection, Label::Login),
-            Subject::Request(Name::Turn) => (CallLevel::Turn, Label::Turn),
-            Subject::Request(Name::Undecoded) => (CallLevel::Undecoded, Label::Turn),
-            Subject::Request(Name::Request(template)) => (
+    fn label(&mut self, name: Name) -> (CallLevel, Label) {
+        match name {
+            Name::Login => (CallLevel::Connection, Label::Login),
+            Name::Turn => (CallLevel::Turn, Label::Turn),
+            Name::Undecoded => (CallLevel::Undecoded, Label::Turn),
+            Name::Request(template) => (
                 CallLevel::Request,
                 Label::Request(self.names.intern(&template)),
             ),
+        }
+    }
+
+    fn text(&self, label: Label, port: u16) -> String {
+        match label {
+            Label::Request(name) => mask(&self.names.text(name)),
+            Label::Connect => format!("connect :{port}"),
+            Label::Login => format!("login :{port}"),
+            Label::Turn => format!("turn :{port}"),
+            Label::Other => OTHER.to_owned(),
+        }
+    }
+
+    /// The masked name of a call to a port, by what is known now.
+    pub fn name_of(&mut self, name: Name, port: u16) -> String {
+        let (_, label) = self.label(name);
+        self.text(label, port)
+    }
+
+    pub fn classify(&mut self, route: Route, call: Call) -> Kind {
+        let (level, label) = match call.subject {
+            Subject::Connect => (CallLevel::Connection, Label::Connect),
+            Subject::Request(name) => self.label(name),
         };
         let (outcome, code) = match call.end {
             End::Response(Reply::Success, code) => (CallOutcome::Succeeded, code),
@@ -130,20 +163,10 @@ impl Kinds {
         CallKind {
             origin,
             caller: hosts[caller].clone(),
-            callee: match callee {
-                Callee::Host(host) => hosts[host].clone(),
-                Callee::Address(address) => address.to_string(),
-                Callee::Other => OTHER.to_owned(),
-            },
+            callee: callee.name(hosts),
             port,
             level: kind.level,
-            name: match kind.label {
-                Label::Request(name) => mask(&self.names.text(name)),
-                Label::Connect => format!("connect :{port}"),
-                Label::Login => format!("login :{port}"),
-                Label::Turn => format!("turn :{port}"),
-                Label::Other => OTHER.to_owned(),
-            },
+            name: self.text(kind.label, port),
             is_write: kind.is_write,
             may_block: matches!(kind.label, Label::Request(name) if may_block(&self.names.text(name))),
             outcome: kind.outcome,

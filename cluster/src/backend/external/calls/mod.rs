@@ -1,8 +1,9 @@
-//! Observes the calls between the hosts, on the switch's thread.
+//! Observes and intercepts the calls between the hosts, on the switch's thread.
 //!
 //! The observation begins before any host starts, because a connection can be decoded only from its first byte.
 
 mod batches;
+mod interception;
 mod kinds;
 mod owners;
 mod recorder;
@@ -11,16 +12,20 @@ mod writes;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use nix::sys::eventfd::{EfdFlags, EventFd};
+pub use paxosctl_calls::{
+    CallAction, CallFilter, Direction as Stage, ForgedResponse, HoldId, Matcher, ResponseRule,
+};
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::record::{CallLog, CallOrigin};
 use paxosctl_engine::schedule;
-use paxosctl_hosts::Network;
 use paxosctl_hosts::internal::{catch_up, observe_segments};
+use paxosctl_hosts::{HostError, Network};
 
 use super::node_map::{NodeMap, OBSERVER, OPERATOR, PROBER, READER, host_names};
 use crate::sync_util::lock;
-pub use recorder::LoadTotals;
+pub use recorder::{HeldCall, LoadTotals};
 use recorder::{Observer, Recorder};
 use writes::WriteDoubt;
 
@@ -29,19 +34,37 @@ pub struct Calls {
     network: Network,
     /// `None` if calls are not observed.
     recorder: Option<Arc<Mutex<Recorder>>>,
+    /// Readable while a held call has not been taken. `None` if calls are not observed.
+    wakeup: Option<Arc<EventFd>>,
 }
 
 impl Calls {
     /// Begins to observe a network that has no hosts yet, if the plan needs its calls.
-    pub fn new(plan: &Plan, map: &NodeMap, network: &Network) -> Calls {
-        let recorder = plan.observes_calls().then(Arc::<Mutex<Recorder>>::default);
-        if let Some(recorder) = &recorder {
-            observe_segments(network, Box::new(Observer(Arc::clone(recorder))));
-        }
-        let calls = Calls {
+    ///
+    /// # Errors
+    /// A file descriptor cannot be created.
+    pub fn new(
+        plan: &Plan,
+        map: &NodeMap,
+        network: &Network,
+        seed: u64,
+    ) -> Result<Calls, HostError> {
+        let mut calls = Calls {
             network: network.clone(),
-            recorder,
+            recorder: None,
+            wakeup: None,
         };
+        if plan.observes_calls() {
+            let wakeup = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK)
+                .map_err(|error| HostError::Other(format!("cannot observe calls: {error}")))?;
+            let observer = Observer {
+                recorder: Arc::new(Mutex::new(Recorder::new(&map.probe, seed))),
+                wakeup: Arc::new(wakeup),
+            };
+            calls.recorder = Some(Arc::clone(&observer.recorder));
+            calls.wakeup = Some(Arc::clone(&observer.wakeup));
+            observe_segments(network, Box::new(observer));
+        }
         let clients = schedule::clients(plan);
         for host in clients
             .iter()
@@ -56,7 +79,7 @@ impl Calls {
         for host in host_names(plan) {
             calls.set_origin(&host, CallOrigin::Load, None);
         }
-        calls
+        Ok(calls)
     }
 
     /// Sets the origin of the connections that a host opens from now on. With the PID of the host's init, each connection's process

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use paxosctl_calls::{Call, End, Segment, Tracker};
+use nix::sys::eventfd::EventFd;
+use paxosctl_calls::{Call, End, HoldId, Interceptor, Segment, Tag};
 use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::record::{CallBatch, CallLevel, CallLog, CallOrigin};
-use paxosctl_hosts::internal::{SegmentObserver, TcpSegment};
+use paxosctl_hosts::internal::{Effects, SegmentObserver, TcpSegment};
 
 use super::batches::Batches;
 use super::kinds::{Callee, Kinds, Route};
@@ -27,32 +28,81 @@ pub struct LoadTotals {
     pub succeeded: u64,
 }
 
+/// A call that has fired a matcher, and that waits for an action.
+#[derive(Debug, Clone)]
+pub struct HeldCall {
+    pub hold: HoldId,
+    /// The id of the matcher.
+    pub matcher: String,
+    pub caller: String,
+    pub callee: String,
+    pub port: u16,
+    /// The name as in the log of calls.
+    pub name: String,
+    /// In the plan's time.
+    pub at_us: u64,
+}
+
 /// What is decided at a connection's first SYN.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ConnectionTag {
     pub route: Route,
     /// The id of the write whose command has opened it.
     write: Option<u64>,
+    /// Whether a check or the probe has opened it. No fault hits its calls.
+    is_spared: bool,
 }
 
-#[derive(Debug, Default)]
+impl Tag for ConnectionTag {
+    fn hosts(&self) -> Option<[usize; 2]> {
+        match self.route.callee {
+            Callee::Host(callee) if !self.is_spared => Some([self.route.caller, callee]),
+            _ => None,
+        }
+    }
+
+    fn port(&self) -> u16 {
+        self.route.port
+    }
+}
+
+#[derive(Debug)]
 pub(super) struct Recorder {
+    /// The name of the probe's host.
+    probe: String,
     /// The names of the hosts, by their numbers in the switch.
     hosts: Vec<String>,
     /// The origins other than [`CallOrigin::Node`], by host, each with the PID of the host's init if marked processes are looked up.
     pub origins: BTreeMap<String, (CallOrigin, Option<u32>)>,
     /// The writes in progress, by host and id.
     writes: BTreeMap<(usize, u64), WriteCalls>,
-    tracker: Tracker<ConnectionTag>,
+    pub interceptor: Interceptor<ConnectionTag>,
     kinds: Kinds,
     batches: Batches,
     pub load_totals: LoadTotals,
     pub time_zero_us: u64,
+    /// Whether [`Observer::wakeup`] is readable.
+    pub is_signaled: bool,
 }
 
 impl Recorder {
+    pub fn new(probe: &str, seed: u64) -> Recorder {
+        Recorder {
+            probe: probe.to_owned(),
+            hosts: Vec::new(),
+            origins: BTreeMap::new(),
+            writes: BTreeMap::new(),
+            interceptor: Interceptor::new(seed),
+            kinds: Kinds::default(),
+            batches: Batches::default(),
+            load_totals: LoadTotals::default(),
+            time_zero_us: 0,
+            is_signaled: false,
+        }
+    }
+
     fn sent(&mut self, at_us: u64, caller: usize, callee: Option<usize>, segment: &Segment) {
-        self.tracker.sent(at_us, segment, || {
+        self.interceptor.sent(at_us, segment, || {
             let origin = self.origins.get(&self.hosts[caller]).copied();
             let (mut origin, init_pid) = origin.unwrap_or((CallOrigin::Node, None));
             let mut write = None;
@@ -72,12 +122,17 @@ impl Recorder {
                 callee: callee.map_or(Callee::Address(*segment.to.ip()), Callee::Host),
                 port: segment.to.port(),
             };
-            ConnectionTag { route, write }
+            let is_spared = origin == CallOrigin::Check || self.hosts[caller] == self.probe;
+            ConnectionTag {
+                route,
+                write,
+                is_spared,
+            }
         });
     }
 
     fn record_ended(&mut self) {
-        for (tag, call) in self.tracker.take_ended() {
+        for (tag, call) in self.interceptor.tracker.take_ended() {
             let (has_response, times) = (matches!(call.end, End::Response(..)), times(&call));
             let kind = self.kinds.classify(tag.route, call);
             if let Some(write) = tag
@@ -107,7 +162,7 @@ impl Recorder {
     pub fn take_write(&mut self, client: &str, id: u64) -> Option<WriteCalls> {
         let host = self.hosts.iter().position(|host| host == client)?;
         let mut write = self.writes.remove(&(host, id))?;
-        for (tag, call) in self.tracker.waiting(micros(monotonic())) {
+        for (tag, call) in self.interceptor.tracker.waiting(micros(monotonic())) {
             if (tag.route.caller, tag.write) == (host, Some(id)) {
                 let (started_us, ended_us) = (call.started_us, call.ended_us);
                 let kind = self.kinds.classify(tag.route, call);
@@ -122,6 +177,24 @@ impl Recorder {
         Some(write)
     }
 
+    /// The calls that were held since the last time.
+    pub fn take_held(&mut self) -> Vec<HeldCall> {
+        let holds = self.interceptor.take_holds().into_iter();
+        let held = holds.map(|hold| {
+            let route = hold.tag.route;
+            HeldCall {
+                hold: hold.id,
+                matcher: hold.matcher,
+                caller: self.hosts[route.caller].clone(),
+                callee: route.callee.name(&self.hosts),
+                port: route.port,
+                name: self.kinds.name_of(hold.name, route.port),
+                at_us: hold.at_us.saturating_sub(self.time_zero_us),
+            }
+        });
+        held.collect()
+    }
+
     /// Forgets the calls that have ended.
     pub fn clear_log(&mut self) {
         (self.kinds, self.batches) = Default::default();
@@ -130,7 +203,7 @@ impl Recorder {
     /// The log in the plan's time, as of `now_us` in that time. Its batches are not sorted.
     pub fn snapshot(&mut self, now_us: u64) -> CallLog {
         let mut waiting = Batches::default();
-        for (tag, call) in self.tracker.waiting(self.time_zero_us + now_us) {
+        for (tag, call) in self.interceptor.tracker.waiting(self.time_zero_us + now_us) {
             let times = times(&call);
             let kind = self.kinds.classify(tag.route, call);
             let batch = CallBatch {
@@ -171,38 +244,91 @@ fn times(call: &Call) -> CallBatch {
 
 /// The switch's handle to the recorder.
 #[derive(Debug)]
-pub(super) struct Observer(pub Arc<Mutex<Recorder>>);
+pub(super) struct Observer {
+    pub recorder: Arc<Mutex<Recorder>>,
+    /// Signaled when a call is held.
+    pub wakeup: Arc<EventFd>,
+}
 
 impl Observer {
     fn step(&self, step: impl FnOnce(&mut Recorder)) {
-        let mut recorder = lock(&self.0);
+        let mut recorder = lock(&self.recorder);
         step(&mut recorder);
         recorder.record_ended();
+    }
+
+    /// A step in which calls can be intercepted.
+    fn intercept<R>(&self, effects: &mut Effects, step: impl FnOnce(&mut Recorder) -> R) -> R {
+        let mut recorder = lock(&self.recorder);
+        let result = step(&mut recorder);
+        recorder.record_ended();
+        let interceptor = &mut recorder.interceptor;
+        interceptor.take_forged(|segment| effects.frames.push(encode(segment)));
+        effects.wake_at = interceptor.next_due_us().map(Duration::from_micros);
+        if interceptor.has_holds() && !std::mem::replace(&mut recorder.is_signaled, true) {
+            let _ = self.wakeup.write(1);
+        }
+        result
     }
 }
 
 impl SegmentObserver for Observer {
     fn host_joined(&mut self, host: usize, name: &str) {
-        let hosts = &mut lock(&self.0).hosts;
+        let recorder = &mut *lock(&self.recorder);
+        let hosts = &mut recorder.hosts;
         hosts.resize(hosts.len().max(host + 1), String::new());
         hosts[host] = name.to_owned();
+        recorder.interceptor.name_host(host, name);
     }
 
     fn host_left(&mut self, at: Duration, host: usize) {
         let has_left = |tag: &ConnectionTag| tag.route.caller == host;
-        self.step(|recorder| recorder.tracker.remove_callers(micros(at), has_left));
+        self.step(|recorder| {
+            recorder
+                .interceptor
+                .tracker
+                .remove_callers(micros(at), has_left)
+        });
     }
 
-    fn sent(&mut self, at: Duration, from: usize, to: Option<usize>, segment: &TcpSegment) {
-        self.step(|recorder| recorder.sent(micros(at), from, to, &convert(segment)));
+    fn sent(
+        &mut self,
+        at: Duration,
+        from: usize,
+        to: Option<usize>,
+        segment: &TcpSegment,
+        effects: &mut Effects,
+    ) {
+        self.intercept(effects, |recorder| {
+            recorder.sent(micros(at), from, to, &convert(segment))
+        });
     }
 
-    fn delivered(&mut self, at: Duration, segment: &TcpSegment) {
-        self.step(|recorder| recorder.tracker.delivered(micros(at), &convert(segment)));
+    fn arrive(&mut self, at: Duration, segment: &TcpSegment, effects: &mut Effects) -> bool {
+        self.intercept(effects, |recorder| {
+            recorder.interceptor.arrive(micros(at), &convert(segment))
+        })
+    }
+
+    fn bypassed(&mut self, at: Duration, segment: &TcpSegment) {
+        self.step(|recorder| recorder.interceptor.passed(micros(at), &convert(segment)));
+    }
+
+    fn intercepts(&self, from: usize, to: usize) -> bool {
+        lock(&self.recorder).interceptor.intercepts(from, to)
+    }
+
+    fn wake(&mut self, at: Duration, effects: &mut Effects) {
+        self.intercept(effects, |recorder| recorder.interceptor.expire(micros(at)));
     }
 
     fn unreachable(&mut self, at: Duration, segment: &TcpSegment) {
-        self.step(|recorder| recorder.tracker.unreachable(micros(at), &convert(segment)));
+        self.step(|recorder| {
+            recorder
+                .interceptor
+                .tracker
+                .unreachable(micros(at), &convert(segment))
+        });
     }
 }
 
@@ -214,6 +340,22 @@ fn convert<'a>(segment: &TcpSegment<'a>) -> Segment<'a> {
         sequence: segment.sequence,
         acknowledged: segment.acknowledged,
         flags: segment.flags,
+        window: segment.window,
+        window_shift: segment.window_shift,
         payload: segment.payload,
     }
+}
+
+fn encode(segment: &Segment) -> Vec<u8> {
+    let fields = TcpSegment {
+        from: segment.from,
+        to: segment.to,
+        sequence: segment.sequence,
+        acknowledged: segment.acknowledged,
+        flags: segment.flags,
+        window: segment.window,
+        window_shift: segment.window_shift,
+        payload: segment.payload,
+    };
+    fields.to_frame()
 }

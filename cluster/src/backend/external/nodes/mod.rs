@@ -58,7 +58,7 @@ impl Nodes {
     /// A host cannot be created.
     pub fn new(plan: &Plan, map: NodeMap, seed: u64) -> Result<Nodes, StartError> {
         let network = Network::start(seed)?;
-        let calls = Calls::new(plan, &map, &network);
+        let calls = Calls::new(plan, &map, &network, seed)?;
         if map.uses_names {
             paxosctl_hosts::internal::set_directory(&network, map.directory(Vec::new()));
         }
