@@ -421,7 +421,9 @@ fn describe_changes(changes: &[NodeChange]) -> String {
             NodeChange::Started { node, .. } => (node, "started".into()),
             NodeChange::Paused { node } => (node, "paused".into()),
             NodeChange::Resumed { node } => (node, "resumed".into()),
-            NodeChange::Links { node, .. } => (node, "applied".into()),
+            NodeChange::Links { node, .. } | NodeChange::Intercepted { node } => {
+                (node, "applied".into())
+            }
             NodeChange::LinksLater { node, .. } => (node, "applies once it runs again".into()),
             NodeChange::Machine { node, .. } => (node, "applied".into()),
             NodeChange::MachineLater { node, .. } => (node, "applies once it runs again".into()),
@@ -505,6 +507,7 @@ mod tests {
 
     fn action(changes: Vec<NodeChange>) -> ActionLine {
         ActionLine {
+            call: None,
             at_us: 3_200_000,
             done_us: 3_201_000,
             fault: "f1".into(),

@@ -56,6 +56,9 @@ fn case(kind: &FaultKind) -> Case {
         | "disk_full" | "fail_fsync" | "torn_write" | "fail_read" | "fail_write"
         | "new_address" => Case::Probe("s1", Damaged),
         "reset" | "stall" | "mode" => Case::OwnTest,
+        // `call_faults` tests their heals, since the probe makes no calls.
+        "hold" | "silence" | "respond" => Case::OwnTest,
+        "lose" => Case::NoHeal("it ends its connection at once"),
         "restart" | "do" => Case::NoHeal("it is over when its action returns"),
         "add" | "remove" | "replace" => Case::NoHeal("membership changes are permanent"),
         name => panic!("describe a fault of the kind `{name}`, or say why it has no heal"),

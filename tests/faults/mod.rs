@@ -1,6 +1,7 @@
 //! The effects of faults, injected by a plan or interactively.
 
 mod addresses;
+mod call_faults;
 pub mod clocks;
 mod deployment_settings;
 mod exceptions;

@@ -26,7 +26,7 @@ const REAL_TIME_ONE_IN: usize = 3;
 
 const LOAD: &str = "{clients: 6, rate: 60/s, keys: 3, mix: {read: 1, write: 2}}";
 
-/// The kinds that a described system can suffer in real time, except those that destroy data that was synced.
+/// The kinds that a described system can suffer in real time, except those that destroy data that was synced, and `respond`, which needs HTTP.
 fn survivable() -> Vec<&'static FaultKind> {
     let applies = |kind: &&FaultKind| {
         kind.unsupported_hint(&[SystemClass::Others, SystemClass::InHosts])
@@ -35,6 +35,7 @@ fn survivable() -> Vec<&'static FaultKind> {
     let kinds = KINDS.iter().copied().filter(applies);
     kinds
         .filter(|kind| !kind.default_effect().is_permanent() && !kind.needs_simulation)
+        .filter(|kind| kind.target != SelectorKind::Calls)
         .collect()
 }
 
@@ -50,6 +51,7 @@ fn fault(kind: &FaultKind, at_ms: u32, lasts_ms: u32) -> String {
     let target = match kind.target {
         SelectorKind::Links => format!("{{link: \"s1 <-> s2,s3\"{keys}}}"),
         SelectorKind::Groups => "\"s1 | rest\"".to_owned(),
+        SelectorKind::Call => "call()".to_owned(),
         SelectorKind::Step => "{nothing: s1}".to_owned(),
         _ if keys.is_empty() => "s1".to_owned(),
         _ => format!("{{node: s1{keys}}}"),
@@ -59,7 +61,11 @@ fn fault(kind: &FaultKind, at_ms: u32, lasts_ms: u32) -> String {
         HealPolicy::StartsAgain => format!(", restart_after: {lasts_ms}ms"),
         HealPolicy::Healed | HealPolicy::HealedAndStartsAgain => format!(", for: {lasts_ms}ms"),
     };
-    format!("{{at: {at_ms}ms, {}: {target}{lasts}}}", kind.name)
+    let start = match kind.target {
+        SelectorKind::Call => format!("when: {{response: {{}}, from: {at_ms}ms}}"),
+        _ => format!("at: {at_ms}ms"),
+    };
+    format!("{{{start}, {}: {target}{lasts}}}", kind.name)
 }
 
 /// One run of the register on three servers.

@@ -258,6 +258,7 @@ fn faults(lines: &mut Vec<(u64, Line)>, times: &Timeline) {
     };
     let action = |at_us, fault: &str, step, planned: &str, action, change| {
         let line = Line::Action(ActionLine {
+            call: None,
             at_us,
             done_us: at_us + 5_000,
             fault: fault.to_string(),

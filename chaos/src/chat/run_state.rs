@@ -217,6 +217,7 @@ impl StateTracker for ChatRunState {
             server_of: self.server_of.clone(),
             ahead: None,
             trigger: None,
+            call: None,
             others: vec!["balancer".to_owned()],
         }
     }
@@ -286,6 +287,7 @@ impl StateTracker for ChatRunState {
             | NodeChange::Clock { .. }
             | NodeChange::Stepped { .. }
             | NodeChange::ClockGap { .. }
+            | NodeChange::Intercepted { .. }
             | NodeChange::Joined { .. }
             | NodeChange::PowerLost { .. }
             | NodeChange::FilesRemoved { .. }

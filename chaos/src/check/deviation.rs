@@ -185,7 +185,7 @@ fn waits(base: &CheckBase) -> Vec<StepDelay> {
     steps.chain(probes).collect()
 }
 
-/// The injections of the planned faults. Random faults have no chosen time.
+/// The injections of the planned faults. Random faults have no chosen time, and neither have the faults on a held call.
 fn fault_spans<'a>(base: &'a CheckBase, waits: &'a [StepDelay]) -> Vec<Span<'a>> {
     let mut by_step: BTreeMap<_, Vec<&StepDelay>> = BTreeMap::new();
     for wait in waits {
@@ -251,7 +251,8 @@ fn fault_spans<'a>(base: &'a CheckBase, waits: &'a [StepDelay]) -> Vec<Span<'a>>
         let is_action = matches!(fault.spec.effect(), FaultEffect::Step(_));
         let end = ended_by_other(injection, fault.spec.effect() == FaultEffect::Pause)
             .filter(|_| !is_action && !fault.spec.effect().is_instantaneous());
-        (injection.was_attempted() && fault.drawn_by.is_none()).then(|| Span {
+        let is_timed = fault.drawn_by.is_none() && injection.call_fault().is_none();
+        (injection.was_attempted() && is_timed).then(|| Span {
             name: PlanStep::Injection {
                 fault: fault.id.clone(),
                 firing: injection.number,

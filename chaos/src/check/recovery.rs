@@ -8,11 +8,12 @@ const RECOVERY_MARGIN_US: u64 = 500_000;
 
 impl CheckBase<'_> {
     /// Whether a trigger fired again so shortly before the end of the traffic that no acknowledgement could be expected
-    /// afterwards, judging by the fault's other recoveries. A plan cannot prevent such a firing.
+    /// afterwards, judging by the fault's other recoveries. A plan cannot prevent such a firing, nor time the first firing at a call.
     pub(crate) fn is_late_firing(&self, injection: &Injection) -> bool {
         let rearms = self.fault_of(injection).is_some_and(|it| it.rearms());
         let is_unanswered = |at_us| self.gaps.next_ack_us(at_us).is_none();
-        if !rearms || !injection.healed_us().is_some_and(is_unanswered) {
+        let is_at_call = injection.call().is_some();
+        if !(rearms || is_at_call) || !injection.healed_us().is_some_and(is_unanswered) {
             return false;
         }
         let firings = || {
@@ -21,7 +22,8 @@ impl CheckBase<'_> {
                 .filter(|it| it.fault == injection.fault)
         };
         let recoveries = firings().filter_map(|firing| self.ack_recovery_us(firing));
-        let (Some(slowest_us), Some(last)) = (recoveries.max(), firings().next_back()) else {
+        let slowest_us = recoveries.max().or(is_at_call.then_some(0));
+        let (Some(slowest_us), Some(last)) = (slowest_us, firings().next_back()) else {
             return false;
         };
         let usual_us = slowest_us.max(self.restart_readiness(last).ready_us.unwrap_or(0));

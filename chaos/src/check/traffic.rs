@@ -6,7 +6,8 @@
 //! from the start, and needs nothing before it. Nothing is needed after a fault that is healed only at the end of the
 //! run, when traffic has stopped, or after which no quorum may ever vote. For an instantaneous fault such as a restart,
 //! and for a fault that a restart ends or that stops the load itself, later traffic is what it may have harmed, and
-//! counts as during. A trigger that fires again at the very end of the traffic is exempt.
+//! counts as during. A trigger that fires again at the very end of the traffic is exempt. A call that triggers a fault is
+//! itself the traffic before and during it.
 //!
 //! Every load must have an acknowledgement, unless that was impossible: a stalled load tests nothing, however much the
 //! others send. Neither does a run in which nothing was read.
@@ -55,7 +56,9 @@ pub(crate) fn check(
     let expected = base.plan.expect.traffic;
     let quorum_lost_us = quorum_lost_us(base);
     let injections = base.injections.iter();
-    let injections: Vec<_> = injections.filter(|it| !base.is_late_firing(it)).collect();
+    let injections: Vec<_> = injections
+        .filter(|it| !base.is_late_firing(it) && !missed_its_call(base, it))
+        .collect();
     for injection in &injections {
         let from_us = injection.begun_us();
         let healed_us = injection.healed_us().unwrap_or(u64::MAX);
@@ -67,14 +70,15 @@ pub(crate) fn check(
         let before = earlier(&acked_us);
         let during = until(&begun_us, to_us) - earlier(&ended_us);
         let after = acked_us.len() as u64 - until(&acked_us, healed_us);
+        let is_timed = injection.call().is_none();
         let min_before = expected
             .before
-            .unwrap_or(u64::from(from_us >= FROM_THE_START_US));
+            .unwrap_or(u64::from(is_timed && from_us >= FROM_THE_START_US));
         let requires_after = injection.heals_itself() && healed_us < quorum_lost_us;
         let min_after = expected.after.unwrap_or(u64::from(requires_after));
         let min_during = match was_missed(base, injection) {
             true => 0,
-            false => expected.during.unwrap_or(1),
+            false => expected.during.unwrap_or(u64::from(is_timed)),
         };
         let open = format!("{} or outstanding during", base.request_verb);
         for (number, min, predicate) in [
@@ -136,7 +140,7 @@ pub(crate) fn unexercised_note(
             from_us: it.begun_us(),
             to_us: end_of_harm_us(base, it),
         };
-        it.was_attempted() && harm.within(&waits).next().is_none()
+        it.was_attempted() && it.call().is_none() && harm.within(&waits).next().is_none()
     });
     let first = idle.next()?;
     let (earlier, later) = waits.split_at(waits.partition_point(|it| it.0 < first.begun_us()));
@@ -151,6 +155,12 @@ pub(crate) fn unexercised_note(
         note += &format!(", nor during {}", count(others, "other firing"));
     }
     Some(note)
+}
+
+/// Whether the fault waited for a call in vain, which `faults-bit` reports.
+fn missed_its_call(base: &CheckBase, injection: &Injection) -> bool {
+    !injection.was_attempted()
+        && (base.fault_of(injection)).is_some_and(|fault| fault.awaited_call().is_some())
 }
 
 /// Whether a kept plan's own fault changed nothing. `faults-bit` reports that, and a second doubt would keep the run from being replaced.

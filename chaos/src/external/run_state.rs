@@ -68,6 +68,7 @@ impl StateTracker for ExternalRunState {
             server_of: self.server_of.clone(),
             ahead: None,
             trigger: None,
+            call: None,
             others: self.sidecars.clone(),
         }
     }

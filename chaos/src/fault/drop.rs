@@ -16,7 +16,7 @@ pub static DROP: FaultKind = FaultKind {
         Some(generator.on_links()?.with_param("probability", share))
     }),
     in_random: DefaultInRandom::Always,
-    synonyms: "lose loss packet-loss network-loss flaky packet",
+    synonyms: "loss packet-loss network-loss flaky packet",
     survives: Some(SurvivesEntry {
         group: Some(FaultGroup::Network),
         list_rank: 4,

@@ -5,7 +5,7 @@ pub use paxosctl_faults::host::{LogRegion, UnsyncedPolicy};
 use paxosctl_faults::link::LinkFault;
 use serde::{Deserialize, Serialize};
 
-use super::Upgrade;
+use super::{CallFault, ForgedResponse, Upgrade};
 
 /// The effect of injecting a fault. Code that injects and heals faults matches on effects, never on fault kinds.
 #[derive(Debug, Clone, PartialEq)]
@@ -32,6 +32,10 @@ pub enum FaultEffect {
     Members(MembersChange),
     /// An operator step, by its name in the system description.
     Step(String),
+    /// Acts on the call that the fault's trigger holds.
+    Call(CallFault),
+    /// Answers the matching HTTP calls until the heal.
+    Responses(ForgedResponse),
 }
 
 /// The way that a fault ends.
@@ -57,7 +61,10 @@ impl FaultEffect {
             }
             FaultEffect::Machine(fault) if fault.is_one_shot() => HealPolicy::StartsAgain,
             FaultEffect::Machine(fault) if fault.is_fatal() => HealPolicy::HealedAndStartsAgain,
+            FaultEffect::Call(fault) if !fault.is_lasting() => HealPolicy::AtOnce,
             FaultEffect::Pause
+            | FaultEffect::Call(_)
+            | FaultEffect::Responses(_)
             | FaultEffect::Links(_)
             | FaultEffect::Modes
             | FaultEffect::Machine(_) => HealPolicy::Healed,
@@ -83,8 +90,16 @@ impl FaultEffect {
     pub fn has_rules(&self) -> bool {
         matches!(
             self,
-            FaultEffect::Links(_) | FaultEffect::Modes | FaultEffect::Machine(_)
+            FaultEffect::Links(_)
+                | FaultEffect::Modes
+                | FaultEffect::Machine(_)
+                | FaultEffect::Responses(_)
         )
+    }
+
+    /// Whether the effect acts on calls, and leaves their nodes and links alone.
+    pub fn acts_on_calls(&self) -> bool {
+        matches!(self, FaultEffect::Call(_) | FaultEffect::Responses(_))
     }
 
     /// Whether the effect terminates processes by a signal. Loads are exempt from such faults.

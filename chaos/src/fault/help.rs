@@ -24,6 +24,8 @@ impl FaultKind {
             SelectorKind::Groups => format!("{name}: \"leader | rest\""),
             SelectorKind::Modes => format!("{name}: {{s2: \"p:10\"}}"),
             SelectorKind::Step => format!("{name}: {{promote: s2}}"),
+            SelectorKind::Call => format!("{name}: call()"),
+            SelectorKind::Calls => format!("{name}: {{to: s2{param}}}"),
             SelectorKind::NewMember => format!("{name}: s4"),
             SelectorKind::Nodes
             | SelectorKind::Servers
@@ -57,6 +59,10 @@ impl ParamSpec {
             ParamType::Variables => "{LOG: debug}",
             ParamType::Step => "promote",
             ParamType::Mode => "p:10",
+            ParamType::Status => "503",
+            ParamType::Headers => "{Retry-After: 1}",
+            ParamType::Text => "busy",
+            ParamType::Flag => "true",
         }
     }
 }

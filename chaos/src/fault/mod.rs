@@ -23,6 +23,7 @@ mod serialize;
 pub(crate) mod tests;
 
 pub(crate) mod address_common;
+pub(crate) mod call_common;
 pub(crate) mod disk_common;
 mod link_common;
 mod member_common;
@@ -41,8 +42,10 @@ pub mod fail_read;
 pub mod fail_write;
 pub mod flip_byte;
 pub mod hang_disk;
+pub mod hold;
 pub mod isolate;
 pub mod kill;
+pub mod lose;
 pub mod mode;
 pub mod monotonic_clock;
 pub mod new_address;
@@ -54,8 +57,10 @@ pub mod remove;
 pub mod reorder;
 pub mod replace;
 pub mod reset;
+pub mod respond;
 pub mod restart;
 pub mod roll_back;
+pub mod silence;
 pub mod slow_disk;
 pub mod stale_lookup;
 pub mod stall;
@@ -69,6 +74,9 @@ use std::fmt;
 use std::panic::RefUnwindSafe;
 use std::time::Duration;
 
+pub use call_common::{
+    CallFault, CallPattern, CallSelector, CallStage, ForgedResponse, ResponseRule,
+};
 pub use effect::{DiskDamage, FaultEffect, HealPolicy, LogRegion, MembersChange, UnsyncedPolicy};
 use enum_names::variant_names;
 pub use generate::{FaultGenerator, GeneratedFault};
@@ -121,6 +129,10 @@ pub static KINDS: &[&FaultKind] = &[
     &new_address::NEW_ADDRESS,
     &fail_lookup::FAIL_LOOKUP,
     &stale_lookup::STALE_LOOKUP,
+    &lose::LOSE,
+    &hold::HOLD,
+    &silence::SILENCE,
+    &respond::RESPOND,
 ];
 
 /// A function that generates a random fault, or `None` if the cluster cannot afford one.
@@ -195,6 +207,10 @@ pub enum SelectorKind {
     Modes,
     /// `do: {promote: s2}`
     Step,
+    /// The call that the trigger holds: `lose: call()`.
+    Call,
+    /// That call, or all calls that match a pattern: `respond: {to: payments}`.
+    Calls,
 }
 
 /// Classes of systems that differ in the faults they support.
@@ -319,7 +335,7 @@ impl FaultKind {
         )
     }
 
-    /// The effect with default parameters. Its [`FaultEffect`] variant does not depend on the parameters.
+    /// The effect with default parameters. Its [`FaultEffect`] variant does not depend on the parameters, and on the selector only for `respond`.
     pub fn default_effect(&self) -> FaultEffect {
         (self.effect)(&self.default_params())
     }
@@ -333,11 +349,12 @@ impl FaultKind {
         Some(hint)
     }
 
-    /// The key of the selector in map syntax: `node`, `link` or `groups`.
+    /// The key of the selector in map syntax: `node`, `link`, `groups` or `call`.
     pub fn target_key(&self) -> &'static str {
         match self.target {
             SelectorKind::Links => "link",
             SelectorKind::Groups => "groups",
+            SelectorKind::Call | SelectorKind::Calls => "call",
             _ => "node",
         }
     }
@@ -410,7 +427,12 @@ impl FaultSpec {
     }
 
     pub fn effect(&self) -> FaultEffect {
-        (self.kind.effect)(&self.params)
+        match ((self.kind.effect)(&self.params), &self.on) {
+            (FaultEffect::Responses(response), Selector::Calls(CallSelector::Held)) => {
+                FaultEffect::Call(CallFault::Respond(response))
+            }
+            (effect, _) => effect,
+        }
     }
 
     /// The parameters that differ from their defaults, in declaration order.
@@ -444,11 +466,14 @@ impl FaultSpec {
             .any(|(key, _)| is_some(key) && !key.is_port())
     }
 
-    /// The selected nodes; `None` for link faults and modes.
+    /// The selected nodes; `None` for faults on links or calls, and for modes.
     pub fn nodes(&self) -> Option<&NodeSelector> {
         match &self.on {
             Selector::Nodes(nodes) => Some(nodes),
-            Selector::Links(_) | Selector::Partition(_) | Selector::Modes(_) => None,
+            Selector::Links(_)
+            | Selector::Partition(_)
+            | Selector::Modes(_)
+            | Selector::Calls(_) => None,
         }
     }
 

@@ -93,6 +93,13 @@ pub enum ParamType {
     Step,
     /// A test mode of the original system.
     Mode,
+    /// The status of a final HTTP response.
+    Status,
+    /// HTTP headers, written like [`ParamType::Variables`].
+    Headers,
+    Text,
+    /// `true` or `false`; defaults to `false`.
+    Flag,
 }
 
 /// The value of a parameter.
@@ -119,6 +126,10 @@ pub enum ParamValue {
 impl ParamValue {
     pub fn percent(percent: u32) -> ParamValue {
         ParamValue::Share(f64::from(percent) / 100.0)
+    }
+
+    pub fn flag(is_set: bool) -> ParamValue {
+        ParamValue::Word(if is_set { "true" } else { "false" })
     }
 
     /// The value in plan syntax, with one string per list element.
@@ -158,7 +169,11 @@ impl ParamSpec {
             ParamType::Count { least, .. } => ParamValue::Count(least),
             ParamType::Word { of, .. } => ParamValue::Word(of()[0]),
             ParamType::Messages => ParamValue::Kinds(Vec::new()),
+            ParamType::Flag => ParamValue::flag(false),
             ParamType::Time
+            | ParamType::Status
+            | ParamType::Headers
+            | ParamType::Text
             | ParamType::Jump
             | ParamType::ByteRate
             | ParamType::Files
@@ -170,6 +185,11 @@ impl ParamSpec {
             | ParamType::Step
             | ParamType::Mode => return None,
         })
+    }
+
+    /// Whether the value is a map in a plan, and `NAME=VALUE` for each entry elsewhere.
+    pub fn is_map(&self) -> bool {
+        matches!(self.takes, ParamType::Variables | ParamType::Headers)
     }
 
     /// Whether the fault remains the same kind of fault without this parameter.
@@ -220,6 +240,10 @@ impl ParamSpec {
                 let count = units::whole_number(text, least.into(), most.into())?;
                 Ok(ParamValue::Count(count as u32))
             }
+            ParamType::Status => Ok(ParamValue::Count(
+                units::whole_number(text, 200, 599)? as u32
+            )),
+            ParamType::Flag => units::boolean(text).map(ParamValue::flag),
             ParamType::Jump => {
                 units::signed_duration(text).map(|(by, back)| ParamValue::Jump { by, back })
             }
@@ -231,15 +255,17 @@ impl ParamSpec {
             ParamType::Messages => {
                 units::kinds(text).map(|kinds| ParamValue::Kinds(kinds.to_vec()))
             }
-            ParamType::Variables => {
+            ParamType::Variables | ParamType::Headers => {
                 let (name, value) = text.split_once('=').ok_or_else(|| {
                     ParseError::whole(text, "the variable has no value", "write NAME=VALUE")
                 })?;
                 Ok(ParamValue::Variables([(name.into(), value.into())].into()))
             }
-            ParamType::Program | ParamType::Image | ParamType::Step | ParamType::Mode => {
-                Ok(ParamValue::Text(text.to_owned()))
-            }
+            ParamType::Program
+            | ParamType::Image
+            | ParamType::Step
+            | ParamType::Mode
+            | ParamType::Text => Ok(ParamValue::Text(text.to_owned())),
         }
     }
 

@@ -1,11 +1,11 @@
-//! Fault selectors: nodes, links between nodes, or the groups of a partition.
+//! Fault selectors: nodes, links between nodes, the groups of a partition, or calls.
 
 use std::fmt;
 
 use paxosctl_node::net_faults::Mode;
 use serde::{Deserialize, Serialize};
 
-use super::{Pick, RoleSelector, mode_text};
+use super::{CallSelector, Pick, RoleSelector, mode_text};
 use crate::name;
 
 /// Selects what a fault acts on. Resolved at injection time.
@@ -17,6 +17,7 @@ pub enum Selector {
     Partition(Partition),
     /// The original system's test modes, each for some servers.
     Modes(Vec<ServerMode>),
+    Calls(CallSelector),
 }
 
 /// Selects nodes. Resolved at injection time.
@@ -47,6 +48,9 @@ pub enum NodeSelector {
     Role(RoleSelector),
     /// The server that fired the fault's trigger: `trigger()`.
     Trigger,
+    /// The two ends of the call that fired the fault's trigger: `caller()` and `callee()`.
+    Caller,
+    Callee,
 }
 
 /// One direction between two sets of nodes.
@@ -132,6 +136,7 @@ impl fmt::Display for Selector {
             Selector::Links(links) => f.write_str(&format_links(links).join(", ")),
             Selector::Partition(partition) => partition.fmt(f),
             Selector::Modes(modes) => write_list(f, modes, ", "),
+            Selector::Calls(calls) => calls.fmt(f),
         }
     }
 }
@@ -149,6 +154,8 @@ impl fmt::Display for NodeSelector {
             NodeSelector::Balancer => f.write_str("balancer"),
             NodeSelector::Random(count) => write!(f, "random({count})"),
             NodeSelector::Trigger => f.write_str("trigger()"),
+            NodeSelector::Caller => f.write_str("caller()"),
+            NodeSelector::Callee => f.write_str("callee()"),
             NodeSelector::ServerOf(client) => {
                 write!(f, "server-of({})", name::quote_if_needed(client))
             }

@@ -1,6 +1,8 @@
 //! Traversal of the node selectors within a fault's selector.
 
-use super::{FaultSpec, GroupMember, NodeSelector, Partition, PartitionShape, Selector};
+use super::{
+    CallSelector, FaultSpec, GroupMember, NodeSelector, Partition, PartitionShape, Selector,
+};
 
 impl Selector {
     /// Calls `visit` for each node selector, with lists taken apart. `rest` and whole-cluster shapes have none.
@@ -21,7 +23,7 @@ impl Selector {
                     .iter_mut()
                     .for_each(|mode| each_in(&mut mode.servers, visit));
             }
-            Selector::Partition(Partition::Shape(_)) => return,
+            Selector::Partition(Partition::Shape(_)) | Selector::Calls(_) => return,
             Selector::Partition(Partition::Groups(groups)) => groups.iter_mut().collect(),
             Selector::Partition(Partition::OneWay { from, to }) => vec![from, to],
         };
@@ -32,9 +34,16 @@ impl Selector {
         }
     }
 
-    /// Whether `trigger()` occurs anywhere in the selector.
+    /// Whether the selector depends on the event that fires the fault's trigger.
     pub fn uses_trigger(&self) -> bool {
-        self.parts().contains(&NodeSelector::Trigger)
+        self.uses_call() || self.parts().contains(&NodeSelector::Trigger)
+    }
+
+    /// Whether `call()`, `caller()` or `callee()` occurs anywhere in the selector.
+    pub fn uses_call(&self) -> bool {
+        let is_end =
+            |nodes: &NodeSelector| matches!(nodes, NodeSelector::Caller | NodeSelector::Callee);
+        *self == Selector::Calls(CallSelector::Held) || self.parts().iter().any(is_end)
     }
 
     /// The parts that select leaders. If there are any, `followers` refers to them.

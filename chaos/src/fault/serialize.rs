@@ -160,7 +160,14 @@ fn field(key: &ParamSpec, fields: &Json) -> Option<ParamValue> {
     Some(match key.takes {
         ParamType::Time | ParamType::SomeTime => ParamValue::Time(from_json(field(key.name)?)?),
         // The legacy format predates these types.
-        ParamType::ByteRate | ParamType::Files | ParamType::Image | ParamType::Variables => {
+        ParamType::ByteRate
+        | ParamType::Files
+        | ParamType::Image
+        | ParamType::Variables
+        | ParamType::Status
+        | ParamType::Headers
+        | ParamType::Text
+        | ParamType::Flag => {
             return None;
         }
         ParamType::Share => ParamValue::Share(field(key.name)?.as_f64()?),

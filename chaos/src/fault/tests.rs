@@ -87,7 +87,11 @@ fn legacy_faults_deserialize_unchanged() {
             "hang_disk",
             "new_address",
             "fail_lookup",
-            "stale_lookup"
+            "stale_lookup",
+            "lose",
+            "hold",
+            "silence",
+            "respond"
         ],
         "these came later"
     );

@@ -2,14 +2,15 @@
 
 use paxosctl_faults::host::HostFault;
 
-use super::{Activity, DiskKind, Plan};
+use super::{Activity, DiskKind, Fault, Plan};
 use crate::fault::{DiskDamage, FaultEffect};
 use crate::system::ProtocolSpec;
 
 impl Plan {
-    /// Whether the switch observes calls, because the plan requests it or the system is tested with commands.
+    /// Whether the switch observes calls, because the plan requests it, its faults need it, or the system is tested with commands.
     pub fn observes_calls(&self) -> bool {
         self.requests_calls
+            || self.faults.iter().any(Fault::involves_calls)
             || self.system.description().is_some_and(|description| {
                 let protocol = ProtocolSpec::from_command(&description.client);
                 !description.commands.is_empty()
@@ -100,6 +101,7 @@ impl Plan {
                 .disk
                 .or(self.needs_disks().then_some(DiskKind::Breakable));
             self.cluster.is_dynamic = self.has_dynamic_addresses();
+            self.requests_calls |= self.faults.iter().any(Fault::involves_calls);
             self.prepare_for = self.prepared_actions();
         }
         self

@@ -75,6 +75,11 @@ faults:
   # - {at: 9s, new_address: s2, restart_after: 1s}           # it restarts under another IP address
   # - {at: 9s, for: 2s, fail_lookup: s2}                     # other nodes cannot resolve its names
   # - {at: 9s, for: 2s, stale_lookup: s2}                    # they get its previous address
+  # - {when: {response: {from: app, to: db, name: "COMMIT after *"}, nth: 2}, lose: call()}   # see docs/call-faults.md
+  # - {when: {response: {to: db}}, for: 2s, hold: call()}    # a late response; or kill: caller(), pause: callee()
+  # - {when: {request: {from: app}}, for: 3s, silence: call()}          # the connection is a black hole
+  # - {when: {request: {to: api}}, respond: {call: call(), status: 504, execute: true}}   # one HTTP call gets an error
+  # - {at: 9s, for: 2s, respond: {to: api, status: 429, headers: {Retry-After: 1}, body: busy, probability: 50%}}
   # - {at: 9s, for: 5s, monotonic_clock: {node: leader, rate: 0.5}}   # with --sim: its timeouts take twice as long
   # - {when: {calls: {any: "store.Write"}, site: any, nth: 3}, for: 300ms, stall: trigger()}   # with --sim: a failpoint
   # - {when: {reads_clock: leader, nth: 40, and: 300ms}, kill: trigger(), restart_after: 1s}   # a stall, and then a kill

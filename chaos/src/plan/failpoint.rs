@@ -58,10 +58,10 @@ impl Fault {
         *self.spec.kind == STALL
     }
 
-    /// Whether the trigger holds a file operation or a thread until the run loop injects the fault.
+    /// Whether the trigger holds a file operation, a call or a thread until the run loop injects the fault.
     pub(crate) fn holds_server(&self) -> bool {
         match self.when.as_ref().and_then(|it| it.activity()) {
-            Some(Activity::File(_)) => true,
+            Some(Activity::File(_) | Activity::Call(_)) => true,
             Some(Activity::Failpoint(_)) => !self.is_stall(),
             _ => false,
         }

@@ -164,7 +164,10 @@ fn lint_fault(fault: &Fault) -> Option<Lint> {
             });
             role_pairs(pairs)
         }
-        Selector::Partition(Partition::Shape(_)) | Selector::Nodes(_) | Selector::Modes(_) => {
+        Selector::Partition(Partition::Shape(_))
+        | Selector::Nodes(_)
+        | Selector::Modes(_)
+        | Selector::Calls(_) => {
             return None;
         }
     };

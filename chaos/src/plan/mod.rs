@@ -95,8 +95,8 @@ pub use saved::{SavedPlanError, upgrade_system};
 pub use shell::{join_words, shell_path, shell_quote, split_words};
 pub use time_scale::{MAX_SCALE, MIN_SCALE};
 pub use trigger::{
-    Activity, Arming, CommandEvent, FileActivity, Match, Trigger, TriggerEvent, Watch,
-    WatchedServer,
+    Activity, Arming, CallActivity, CommandEvent, FileActivity, Match, Trigger, TriggerEvent,
+    Watch, WatchedServer,
 };
 
 use paxosctl_faults::ServerId;

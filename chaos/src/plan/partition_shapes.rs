@@ -134,6 +134,8 @@ fn is_one_server(nodes: &NodeSelector, names: &NodeNames) -> bool {
         | NodeSelector::Follower
         | NodeSelector::Random(1)
         | NodeSelector::ServerOf(_)
+        | NodeSelector::Caller
+        | NodeSelector::Callee
         | NodeSelector::Trigger => true,
         NodeSelector::Role(selector) => selector.is_one_server(),
         NodeSelector::Named(named) => named.len() == 1 && names.is_server(&named[0]),

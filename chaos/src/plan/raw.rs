@@ -273,6 +273,7 @@ keys! {
         acked: "acked", leader_changed: "leader_changed", ready: "ready", after: "after", prints: "prints", and: "and",
         creates: "creates", writes: "writes", syncs: "syncs", renames: "renames", removes: "removes", reaches: "reaches",
         starts: "starts", ends: "ends", calls: "calls", reads_clock: "reads_clock", site: "site",
+        request: "request", response: "response",
         from: "from", until: "until", nth: "nth", probability: "probability", stage: "stage",
     }
 }

@@ -11,6 +11,7 @@
 //! | `server-of(ann)` | the server that this client is connected to at injection time |
 //! | `ahead()` | the most advanced server, if the description has a `position` probe |
 //! | `trigger()` | the server whose output or file operation fired the trigger |
+//! | `caller()`, `callee()` | the two ends of the call that fired the trigger |
 //! | `s1/redis` | one process of a server that has several |
 //! | `all` | every server, the balancer and every client |
 //! | `s1,leader,ann` | each of these |
@@ -206,6 +207,14 @@ fn function_selector(
         }
         "ahead" if argument.text.is_empty() => Ok(NodeSelector::Ahead),
         "trigger" if argument.text.is_empty() => Ok(NodeSelector::Trigger),
+        "caller" if argument.text.is_empty() => Ok(NodeSelector::Caller),
+        "callee" if argument.text.is_empty() => Ok(NodeSelector::Callee),
+        "call" => Err(ParseError::new(
+            piece.start,
+            piece.length(),
+            "`call()` is not a node",
+            "write caller() or callee(); lose, hold, silence and respond act on call()",
+        )),
         "server-of" => {
             if let Some(client) = names.client(argument.text) {
                 return Ok(NodeSelector::ServerOf(client.clone()));
@@ -224,10 +233,10 @@ fn function_selector(
             match names.layout.has_key_leaders {
                 true => {
                     "the targets with parentheses are leader(KEY), follower(KEY), followers(KEY), \
-                         random(n), server-of(client), ahead() and trigger()"
+                         random(n), server-of(client), ahead(), trigger(), caller() and callee()"
                 }
                 false => {
-                    "the targets with parentheses are random(n), server-of(client), ahead() and trigger()"
+                    "the targets with parentheses are random(n), server-of(client), ahead(), trigger(), caller() and callee()"
                 }
             },
         )),
@@ -278,6 +287,8 @@ pub(super) fn links(text: &str, names: &NodeNames) -> Result<Vec<LinkSelector>, 
         NodeSelector::Leader
         | NodeSelector::Balancer
         | NodeSelector::ServerOf(_)
+        | NodeSelector::Caller
+        | NodeSelector::Callee
         | NodeSelector::Trigger => true,
         // Identical selectors on both sides resolve to the same node.
         NodeSelector::Follower | NodeSelector::Random(1) => true,

@@ -8,7 +8,7 @@ use paxosctl_faults::ServerId;
 use serde::{Deserialize, Serialize};
 
 use super::{Failpoint, Fault};
-use crate::fault::FilePattern;
+use crate::fault::{CallPattern, CallStage, FilePattern};
 use crate::units::{format_duration, format_share};
 
 /// An event that a fault waits for, and the period in which it counts.
@@ -40,6 +40,18 @@ pub enum TriggerEvent {
     },
     Match(Match),
     Command(CommandEvent),
+}
+
+impl TriggerEvent {
+    /// The first call that matches.
+    pub fn call(stage: CallStage, pattern: CallPattern) -> TriggerEvent {
+        TriggerEvent::Match(Match {
+            server: WatchedServer::Any,
+            activity: Activity::Call(CallActivity { stage, pattern }),
+            nth: 1,
+            probability: 1.0,
+        })
+    }
 }
 
 /// The start or the end of an execution of one of the description's commands.
@@ -122,6 +134,15 @@ pub enum Activity {
     Reaches(String),
     /// One of its threads reaches this failpoint.
     Failpoint(Failpoint),
+    /// A call passes the switch. Its pattern names the nodes, so the watched server is `any`.
+    Call(CallActivity),
+}
+
+/// The request or the response of a matching call.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallActivity {
+    pub stage: CallStage,
+    pub pattern: CallPattern,
 }
 
 /// An operation on a matching file.
@@ -157,6 +178,8 @@ pub struct Watch {
     pub occurrence: u64,
     /// The time from the occurrence until the fault is due.
     pub delay: Duration,
+    /// Whether only plain HTTP calls match, because the fault answers the call.
+    pub needs_http: bool,
 }
 
 /// A trigger that is armed from the start of the run.
@@ -219,6 +242,19 @@ impl Trigger {
 }
 
 impl Fault {
+    /// The call that its trigger waits for.
+    pub fn awaited_call(&self) -> Option<&CallActivity> {
+        match self.when.as_ref()?.activity()? {
+            Activity::Call(call) => Some(call),
+            _ => None,
+        }
+    }
+
+    /// Whether it waits for a call, or acts on calls.
+    pub fn involves_calls(&self) -> bool {
+        self.awaited_call().is_some() || self.spec.effect().acts_on_calls()
+    }
+
     /// Whether its trigger waits for servers to become ready.
     pub(crate) fn awaits_recovery(&self) -> bool {
         let event = self.when.as_ref().map(|it| &it.event);
@@ -239,6 +275,7 @@ impl fmt::Display for Activity {
             Activity::Reaches(id) => write!(f, "reaches `{id}`"),
             Activity::Failpoint(failpoint) => write!(f, "{failpoint}"),
             Activity::File(file) => write!(f, "{} `{}`", file.event, file.pattern),
+            Activity::Call(call) => write!(f, "the {} of {}", call.stage.key(), call.pattern),
         }
     }
 }
@@ -255,7 +292,10 @@ impl fmt::Display for Trigger {
             TriggerEvent::Command(event) => write!(f, "{} {}", event.name, event.key())?,
             TriggerEvent::Prints { server, text } => write!(f, "{server} prints `{text}`")?,
             TriggerEvent::Match(wanted) => {
-                write!(f, "{} {}", wanted.server, wanted.activity)?;
+                match &wanted.activity {
+                    call @ Activity::Call(_) => write!(f, "{call}")?,
+                    activity => write!(f, "{} {activity}", wanted.server)?,
+                }
                 if wanted.nth > 1 {
                     write!(f, ", match {}", wanted.nth)?;
                 }

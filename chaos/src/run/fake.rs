@@ -199,6 +199,9 @@ impl FakeBackend {
             Action::Resume { .. } => NodeChange::Resumed { node: name },
             Action::Damage { .. } if !is_down => nothing("it is up"),
             Action::Damage { damage, seed, .. } => self.damage(node, *damage, *seed),
+            Action::Call { .. } | Action::Responses { .. } => {
+                NodeChange::Intercepted { node: name }
+            }
             Action::Fall { .. } => nothing("nothing is done for it"),
             Action::Machine { .. } if is_down => NodeChange::MachineLater {
                 node: name,
@@ -427,7 +430,7 @@ impl Backend for FakeBackend {
                     .cloned()
                     .collect()
             }
-            Action::Links { .. } => {
+            Action::Links { .. } | Action::Call { .. } | Action::Responses { .. } => {
                 self.generation += 1;
                 let servers = self.servers.iter();
                 servers

@@ -225,8 +225,12 @@ impl Run<'_> {
                 .triggers()
                 .is_some_and(|triggers| triggers.has_lost_thread(injection.fault))
         {
-            let reason =
-                "the thread that its trigger held had gone on or ended before the injection";
+            let reason = match fault.awaited_call() {
+                Some(_) => "the call that its trigger held was released before the injection",
+                None => {
+                    "the thread that its trigger held had gone on or ended before the injection"
+                }
+            };
             let cause = step
                 .wait
                 .as_ref()

@@ -8,7 +8,7 @@ use paxosctl_faults::ServerId;
 use super::assertion_matches::{AssertionMatches, Reached};
 use crate::name::server_of;
 use crate::plan::{Activity, Match, Trigger, TriggerEvent};
-use crate::saved::record::{Fact, Record};
+use crate::saved::record::{Fact, HeldCall, Record};
 use crate::under_test::{NodeChange, Observation};
 
 /// The trigger events observed so far.
@@ -46,6 +46,8 @@ pub(super) struct TriggerState {
     pub baseline: Option<Baseline>,
     /// The server that last fired it.
     pub server: Option<String>,
+    /// The call that last fired it.
+    pub call: Option<HeldCall>,
     /// The presumed leader on which its last match rests.
     pub presumed_leader: Option<String>,
 }

@@ -10,8 +10,9 @@ use super::faults::InjectionId;
 use super::leader_doubt::TriggerStatus;
 use super::trigger_state::{Baseline, TriggerState};
 use super::{Run, TICK, Task};
-use crate::fault::FaultEffect;
+use crate::fault::{CallFault, FaultEffect};
 use crate::plan::{Activity, Arming, Match, TriggerEvent, Watch};
+use crate::saved::record::HeldCall;
 use crate::schedule::injection_rng;
 
 /// The occurrence that fires: the nth, plus a geometrically distributed number of failed draws. `uniform` is in [0, 1).
@@ -35,6 +36,7 @@ impl Run<'_> {
                 number: 1,
                 baseline: is_armed.then(Baseline::default),
                 server: None,
+                call: None,
                 presumed_leader: None,
             };
             self.triggers.states.insert(index, state);
@@ -90,6 +92,10 @@ impl Run<'_> {
 
     /// Gives up a fault whose trigger depends on a leader that is in doubt. Returns whether it did.
     fn omit_if_in_doubt(&mut self, fault: usize, status: TriggerStatus) -> bool {
+        let state = &self.triggers.states[&fault];
+        if state.trigger.watched_role().is_none() {
+            return false;
+        }
         let leader = self.leader_status();
         let state = &self.triggers.states[&fault];
         let since = state.baseline.as_ref();
@@ -164,6 +170,10 @@ impl Run<'_> {
                 activity: wanted.activity.clone(),
                 occurrence: firing_occurrence(wanted, rng.random()),
                 delay: fault.at,
+                needs_http: matches!(
+                    fault.spec.effect(),
+                    FaultEffect::Call(CallFault::Respond(_))
+                ),
             };
             if let Some(triggers) = self.backend.triggers() {
                 triggers.watch(index, &watch);
@@ -177,6 +187,12 @@ impl Run<'_> {
             return false;
         };
         match &state.trigger.event {
+            TriggerEvent::Match(wanted) if matches!(wanted.activity, Activity::Call(_)) => {
+                let call = (self.backend.triggers()).and_then(|triggers| triggers.held_call(index));
+                let has_fired = call.is_some();
+                (self.triggers.states.entry(index)).and_modify(|state| state.call = call);
+                has_fired
+            }
             TriggerEvent::Match(wanted) => {
                 let server = match wanted.activity {
                     Activity::Reaches(_) => since.assertions.first().map(|it| it.server.clone()),
@@ -222,26 +238,31 @@ impl Run<'_> {
         self.triggers.states.get(&injection.fault)?.server.clone()
     }
 
+    /// The call that fired the fault's trigger.
+    pub(super) fn trigger_call(&self, injection: InjectionId) -> Option<&HeldCall> {
+        self.triggers.states.get(&injection.fault)?.call.as_ref()
+    }
+
     pub(super) fn leader_presumed_by_trigger(&self, injection: InjectionId) -> Option<String> {
         let state = self.triggers.states.get(&injection.fault)?;
         state.presumed_leader.clone()
     }
 
-    /// Releases a held file operation if the fault needs the server to run.
+    /// Releases a held file operation or call if the fault needs the server to run. A call does not keep a clock from being set.
     pub(super) fn before_injection(&mut self, injection: InjectionId) {
         let fault = &self.plan.faults[injection.fault];
-        if fault.failpoint().is_none()
-            && matches!(
-                fault.spec.effect(),
-                FaultEffect::Step(_) | FaultEffect::Machine(HostFault::Clock { .. })
-            )
-        {
+        let needs_server = match fault.spec.effect() {
+            FaultEffect::Step(_) => true,
+            FaultEffect::Machine(HostFault::Clock { .. }) => fault.awaited_call().is_none(),
+            _ => false,
+        };
+        if fault.failpoint().is_none() && needs_server {
             self.end_watch(injection.fault);
         }
     }
 
-    /// Releases the thread or file operation that was held for an injection, unless that is still in progress. A stop needs its
-    /// server to run, and a stall holds the thread until its heal.
+    /// Releases the thread, file operation or call that was held for an injection, unless that is still in progress. A stop needs its
+    /// server to run and to finish its calls. A stall, a `hold` and a `silence` keep what they hold until their heal.
     pub(super) fn after_injection(
         &mut self,
         injection: InjectionId,
@@ -249,8 +270,13 @@ impl Run<'_> {
         begun: Duration,
     ) {
         let fault = &self.plan.faults[injection.fault];
-        let is_in_progress = self.has_job(injection) && fault.spec.effect() != FaultEffect::Stop;
-        if !(is_injected && (is_in_progress || fault.is_stall())) {
+        let keeps_hold = match fault.spec.effect() {
+            FaultEffect::Stop => false,
+            FaultEffect::Call(call_fault) => call_fault.is_lasting(),
+            effect if effect.is_maintenance() && fault.awaited_call().is_some() => false,
+            _ => self.has_job(injection) || fault.is_stall(),
+        };
+        if !(is_injected && keeps_hold) {
             self.end_watch(injection.fault);
         }
         if is_injected {
@@ -341,10 +367,11 @@ impl Run<'_> {
         self.waiting.iter().any(|index| {
             let state = &self.triggers.states[index];
             match (&state.baseline, &state.trigger) {
-                // A call raises no observation.
+                // A call raises no observation, unless a trigger holds it.
                 (Some(_), when) if matches!(when.event, TriggerEvent::Acked(_)) => {
                     self.backend.acked_calls() > 0
                 }
+                (Some(_), when) if matches!(when.activity(), Some(Activity::Call(_))) => false,
                 (Some(_), when) => when.activity().is_some() || when.awaited_text().is_some(),
                 (None, when) => matches!(when.from, Some(Arming::Time(time)) if time <= now + TICK),
             }

@@ -70,6 +70,7 @@ impl FaultBudget {
             for number in 1..=fault.times {
                 let mut rng = injection_rng(seed, &fault.id, number);
                 let cost = match resolve_statically(&fault.spec, &view, &layout, &mut rng) {
+                    _ if fault.spec.effect().acts_on_calls() => 0,
                     // Every server may depend on a sidecar.
                     _ if fault.spec.names_node(&|node| layout.is_sidecar(node)) => max_failures,
                     Ok(resolved) => cost(&fault.spec, &resolved),

@@ -9,7 +9,7 @@ use super::order::{self, Stage, Step};
 use super::{
     ClusterView, ResolvedTarget, TimelineStep, fault_steps, injection_rng, resolve_in, timeline,
 };
-use crate::fault::{FaultEffect, FaultSpec, NodeSelector};
+use crate::fault::{CallFault, FaultEffect, FaultSpec, NodeSelector};
 use crate::name;
 use crate::plan::{Burst, Fault, Plan, TrafficAction, is_foreground_action};
 use crate::saved::history::FaultStep;
@@ -106,9 +106,7 @@ pub fn foreseen_steps(plan: &Plan, seed: u64) -> Vec<ForeseenStep> {
                 resolved_text(&fault.spec, &resolved),
             ),
             Err(_) => {
-                waits.extend(
-                    (!fault.spec.selects(&NodeSelector::Trigger)).then(|| "its target".to_owned()),
-                );
+                waits.extend((!fault.spec.on.uses_trigger()).then(|| "its target".to_owned()));
                 (fault.spec.to_string(), "resolved when it fires".to_owned())
             }
         };
@@ -207,6 +205,9 @@ fn heal_text(fault: &Fault) -> &'static str {
         FaultEffect::Machine(host_fault) if host_fault.is_fatal() => "heal the disk and restart",
         FaultEffect::Machine(_) => "heal the disk",
         FaultEffect::Modes => "end the mode",
+        FaultEffect::Call(CallFault::Hold) => "release the call",
+        FaultEffect::Call(_) => "reset the connection",
+        FaultEffect::Responses(_) => "end the responses",
         FaultEffect::Step(_) => "add the server again",
         FaultEffect::Members(_) => "",
     }

@@ -60,8 +60,11 @@ pub(crate) enum Dependency {
 pub(crate) fn dependency(plan: &Plan, step: Step, other: Step, stage: Stage) -> Option<Dependency> {
     let (fault, effect) = (step.fault, step.fault.spec.effect());
     let is_triggered = !step.is_heal && fault.when.is_some();
-    // A heal waits only if it starts nodes. The supervisor begins and ends a stall by itself.
-    if (step.is_heal && !starts_nodes(step)) || fault.is_stall() {
+    // A heal waits only if it starts nodes. The supervisor begins and ends a stall by itself. Any other step may need a held call.
+    if (step.is_heal && !starts_nodes(step))
+        || fault.is_stall()
+        || matches!(effect, FaultEffect::Call(_))
+    {
         return None;
     }
     let has_begun = !matches!(stage, Stage::Queued | Stage::Probing);

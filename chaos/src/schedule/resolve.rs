@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{link_names, shapes};
 use crate::fault::{
-    FaultSpec, GroupMember, LinkSelector, NodeSelector, Partition, PartitionShape, Selector,
-    ServerMode,
+    CallSelector, FaultSpec, GroupMember, LinkSelector, NodeSelector, Partition, PartitionShape,
+    Selector, ServerMode,
 };
 use crate::plan::Plan;
 use crate::system::{Layout, System};
@@ -43,6 +43,9 @@ pub struct ClusterView {
     pub ahead: Option<String>,
     /// The server that fired the trigger of the fault that is being resolved.
     pub trigger: Option<String>,
+    /// The caller and the callee of the call that fired it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub call: Option<(String, String)>,
 }
 
 impl ClusterView {
@@ -160,6 +163,7 @@ pub fn resolve_in(
         Selector::Links(links) => resolver.links(links),
         Selector::Partition(partition) => resolver.partition(partition),
         Selector::Modes(modes) => resolver.modes(modes),
+        Selector::Calls(calls) => resolver.calls(calls),
     }
 }
 
@@ -232,6 +236,8 @@ impl Resolver<'_> {
                 Some(server) => vec![server.clone()],
                 None => return Err(ResolveError("no server has fired the trigger".to_owned())),
             },
+            NodeSelector::Caller => vec![self.call()?.0],
+            NodeSelector::Callee => vec![self.call()?.1],
             NodeSelector::All => {
                 let mut all = view.servers.clone();
                 let others = view.others.iter();
@@ -258,6 +264,30 @@ impl Resolver<'_> {
                 found
             }
         })
+    }
+
+    fn call(&self) -> Result<(String, String), ResolveError> {
+        let call = self.view.call.clone();
+        call.ok_or_else(|| ResolveError("no call has fired the trigger".to_owned()))
+    }
+
+    /// The links on which the calls may be made, from the caller to the callee.
+    fn calls(&self, calls: &CallSelector) -> Result<ResolvedTarget, ResolveError> {
+        let CallSelector::Matching(pattern) = calls else {
+            return Ok(ResolvedTarget::Links(vec![self.call()?]));
+        };
+        let view = self.view;
+        let hosts = |party: &Option<String>, clients: &[String]| match party {
+            Some(party) => self.layout.hosts_of(party, &view.clients),
+            None => [&view.servers[..], &view.others[..], clients].concat(),
+        };
+        let mut found = Vec::new();
+        add_pairs(
+            &hosts(&pattern.from, &view.clients),
+            &hosts(&pattern.to, &[]),
+            &mut found,
+        );
+        Ok(ResolvedTarget::Links(found))
     }
 
     fn leader(&self) -> Result<String, ResolveError> {

@@ -6,6 +6,8 @@ use super::{Description, Role, SidecarLifetime, System};
 /// The placeholder of a leader command that reports the leader of one key.
 pub const KEY_PLACEHOLDER: &str = "{key}";
 
+const ALL_CLIENTS: &str = "clients";
+
 /// The servers of one role or one shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
@@ -122,6 +124,31 @@ impl Layout {
             one => Some(format!("{} {}", group.name, one.first()?)),
         });
         parts.reduce(|all, part| format!("{all}, {part}"))
+    }
+
+    /// The name by which a pattern of calls refers to a host, whichever replica it is: its role, a sidecar's own name, or `clients`.
+    pub fn party_of<'a>(&'a self, host: &'a str) -> &'a str {
+        match self.group_of(host) {
+            Some(group) => &group.role,
+            None if self.is_sidecar(host) => host,
+            None => ALL_CLIENTS,
+        }
+    }
+
+    /// The hosts that one side of a pattern of calls stands for. `clients` are all hosts that send traffic.
+    pub fn hosts_of(&self, party: &str, clients: &[String]) -> Vec<String> {
+        let replicas = self.services.iter().filter(|(_, service)| service == party);
+        let replicas = Vec::from_iter(replicas.map(|(server, _)| server.clone()));
+        match self.find(party) {
+            Some(group) => group.servers.clone(),
+            None if party == ALL_SERVERS => {
+                let groups = self.groups.iter();
+                groups.flat_map(|group| group.servers.clone()).collect()
+            }
+            None if party == ALL_CLIENTS => clients.to_vec(),
+            None if replicas.is_empty() => vec![party.to_owned()],
+            None => replicas,
+        }
     }
 
     pub fn is_sidecar(&self, name: &str) -> bool {

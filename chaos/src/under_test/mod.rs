@@ -26,7 +26,7 @@ use paxosctl_node::ids::Slot;
 use serde::{Deserialize, Serialize};
 
 pub use crate::crash_report::ExitStatus;
-use crate::fault::{DiskDamage, FilePattern, Upgrade};
+use crate::fault::{CallFault, DiskDamage, FilePattern, ResponseRule, Upgrade};
 use crate::plan::Load;
 use crate::saved::record::{Circumstances, CpuWait};
 use crate::workload::Operation;
@@ -234,10 +234,17 @@ pub enum Action {
     Replace { server: String },
     /// An operator step, by its name in the system description.
     Step { nodes: Vec<String>, step: String },
+    /// Acts on the call that the trigger with this id holds. `None` ends the fault on it.
+    Call {
+        trigger: usize,
+        fault: Option<CallFault>,
+    },
+    /// Replaces the rules that answer calls.
+    Responses { rules: Vec<ResponseRule> },
 }
 
 impl Action {
-    /// The nodes that the action applies to; `None` for rule updates, which concern all nodes.
+    /// The nodes that the action applies to; `None` for rule updates, which concern all nodes, and for a call.
     pub fn nodes(&self) -> Option<&[String]> {
         match self {
             Action::Kill { nodes }
@@ -254,7 +261,10 @@ impl Action {
                 let count = usize::from(!server.is_empty());
                 Some(&std::slice::from_ref(server)[..count])
             }
-            Action::Links { .. } | Action::Machine { .. } => None,
+            Action::Links { .. }
+            | Action::Machine { .. }
+            | Action::Call { .. }
+            | Action::Responses { .. } => None,
         }
     }
 
@@ -340,6 +350,8 @@ pub enum NodeChange {
     Stepped { node: String, printed: String },
     /// The server's skewed clock did not reach a program, for the cause that this sentence gives.
     ClockGap { node: String, gap: String },
+    /// The switch has applied a fault to a call of this node, or has ended that fault.
+    Intercepted { node: String },
     /// No change was observed, for this reason.
     Nothing {
         node: String,

@@ -106,6 +106,7 @@ hang-disk leader --for 30s # it keeps running, but cannot write
 new-address s2 --for 2s # restart it at another address
 fail-lookup s2 --for 10s # other nodes cannot resolve s2
 stale-lookup s2 --for 10s # they get its previous address
+respond payments --status 429 --for 10s # its HTTP calls get 429
 torn-write s1 --for 2s # restart it after 2 s
 flip-byte s1 --for 2s # restart it after 2 s
 wipe s1 --for 2s # restart it with an empty disk

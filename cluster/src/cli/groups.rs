@@ -71,7 +71,7 @@ pub(super) fn fault_commands(group: FaultGroup) -> String {
     let group_of = |kind: &FaultKind| match kind.default_effect() {
         effect if effect.is_disk_fault() => Some(FaultGroup::Disk),
         effect if effect.is_address_fault() => Some(FaultGroup::Network),
-        FaultEffect::Links(_) => Some(FaultGroup::Network),
+        FaultEffect::Links(_) | FaultEffect::Responses(_) => Some(FaultGroup::Network),
         FaultEffect::Step(_) => Some(FaultGroup::Recovery),
         FaultEffect::Modes => None,
         _ => Some(FaultGroup::Process),

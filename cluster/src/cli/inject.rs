@@ -85,6 +85,21 @@ fn duration_option(kind: &FaultKind) -> Option<(&'static str, &'static str)> {
     }
 }
 
+/// The key, the value's name and the help of each option that narrows a fault's calls.
+fn pattern_options(kind: &FaultKind) -> Vec<(&'static str, &'static str, &'static str)> {
+    if kind.target != SelectorKind::Calls {
+        return Vec::new();
+    }
+    vec![
+        ("from", "CALLER", "Only the calls of this caller"),
+        (
+            "name",
+            "PATTERN",
+            "Only the calls with this name, such as \"POST /charge*\"",
+        ),
+    ]
+}
+
 fn command(kind: &'static FaultKind) -> Command {
     let (name, help) = match kind.target {
         SelectorKind::Links => (
@@ -94,6 +109,10 @@ fn command(kind: &'static FaultKind) -> Command {
         SelectorKind::Groups => (
             "GROUPS",
             "The groups, in quotes: \"s1 | s2,s3\", \"leader | rest\", \"s1 -> s2\" (one way), halves, …",
+        ),
+        SelectorKind::Call | SelectorKind::Calls => (
+            "CALLEE",
+            "The callee: a role, a server, a sidecar, a Compose service name, or any",
         ),
         SelectorKind::Step => (
             "TARGET",
@@ -114,11 +133,14 @@ fn command(kind: &'static FaultKind) -> Command {
     };
     let target = Arg::new("on").value_name(name).required(true);
     let target = match kind.target {
-        SelectorKind::Links | SelectorKind::Groups => target.help(help),
+        SelectorKind::Links | SelectorKind::Groups | SelectorKind::Calls => target.help(help),
         // `kill s1 s2` is `kill s1,s2`.
         _ => target.help(help).num_args(1..).action(ArgAction::Append),
     };
     let mut arguments = vec![target];
+    for (key, value, help) in pattern_options(kind) {
+        arguments.push(Arg::new(key).long(key).value_name(value).help(help));
+    }
     for key in kind.keys {
         let argument = Arg::new(key.name).help(key.help());
         let argument = match key.takes {
@@ -132,7 +154,11 @@ fn command(kind: &'static FaultKind) -> Command {
                 .long(key.name)
                 .value_name(if key.is_port() { "PORTS" } else { "KINDS" })
                 .value_delimiter(','),
-            ParamType::Variables => argument
+            ParamType::Flag => argument
+                .long(key.name)
+                .num_args(0)
+                .default_missing_value("true"),
+            ParamType::Variables | ParamType::Headers => argument
                 .long(key.name)
                 .value_name(value_name(key.takes))
                 .value_parser(assignment)
@@ -203,11 +229,13 @@ fn value_name(param_type: ParamType) -> &'static str {
         ParamType::Bytes => "BYTES",
         ParamType::Count { .. } => "N",
         ParamType::Rate => "SPEED",
-        ParamType::Word { .. } | ParamType::WordOrNothing { .. } => "WORD",
+        ParamType::Word { .. } | ParamType::WordOrNothing { .. } | ParamType::Flag => "WORD",
         ParamType::Messages => "KINDS",
         ParamType::Program => "PROGRAM",
         ParamType::Image => "IMAGE",
-        ParamType::Variables => "NAME=VALUE",
+        ParamType::Variables | ParamType::Headers => "NAME=VALUE",
+        ParamType::Status => "STATUS",
+        ParamType::Text => "TEXT",
         ParamType::Step => "STEP",
         ParamType::Mode => "MODE",
     }
@@ -238,9 +266,11 @@ impl FromArgMatches for FaultCommand {
             let values = matches.get_many::<String>(key)?;
             Some(values.cloned().collect::<Vec<_>>().join(","))
         };
-        let mut parameters = Vec::new();
+        let pattern = pattern_options(kind).into_iter();
+        let mut parameters =
+            Vec::from_iter(pattern.filter_map(|(key, ..)| Some((key, text(key)?))));
         for key in kind.keys {
-            if matches!(key.takes, ParamType::Variables) {
+            if key.is_map() {
                 let values = matches.get_many::<String>(key.name).into_iter().flatten();
                 parameters.extend(values.map(|value| (key.name, value.clone())));
             } else {

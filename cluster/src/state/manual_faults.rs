@@ -186,13 +186,19 @@ impl RawFault {
                 _ => format!("{}: {{{}: {value}}}", self.verb, quoted(&on.join(","))),
             };
         }
-        if options.is_empty() && target != Some(SelectorKind::Links) {
+        if options.is_empty() && !matches!(target, Some(SelectorKind::Links | SelectorKind::Calls))
+        {
             return format!("{}: {}", self.verb, list(on));
         }
-        let key = kind.map_or("node", FaultKind::target_key);
+        let key = match target {
+            Some(SelectorKind::Calls) => "to",
+            _ => kind.map_or("node", FaultKind::target_key),
+        };
+        let map_key = kind.and_then(|kind| Some(kind.keys.iter().find(|key| key.is_map())?.name));
         let mut text = format!("{}: {{{key}: {}", self.verb, list(on));
-        let (variables, others): (Vec<_>, Vec<_>) =
-            options.iter().partition(|(key, _)| key == "env");
+        let (variables, others): (Vec<_>, Vec<_>) = options
+            .iter()
+            .partition(|(key, _)| Some(key.as_str()) == map_key);
         for (key, value) in others {
             let value = if key == "kinds" {
                 let kinds: Vec<String> = value.split(',').map(str::to_owned).collect();
@@ -202,12 +208,12 @@ impl RawFault {
             };
             text += &format!(", {key}: {value}");
         }
-        if !variables.is_empty() {
+        if let Some((key, _)) = variables.first() {
             let pairs = variables
                 .iter()
                 .filter_map(|(_, text)| text.split_once('='));
-            let env = serde_json::to_string(&BTreeMap::from_iter(pairs));
-            text += &format!(", env: {}", env.expect("texts are JSON"));
+            let map = serde_json::to_string(&BTreeMap::from_iter(pairs));
+            text += &format!(", {key}: {}", map.expect("texts are JSON"));
         }
         text + "}"
     }

@@ -33,6 +33,7 @@ pub(super) fn complexity(spec: &FaultSpec) -> u32 {
             NODE_SET_WEIGHT + nodes_weight(on)
         }
         Selector::Partition(Partition::Shape(_)) => SHAPE_WEIGHT,
+        Selector::Calls(_) => 1,
     };
     on + params.sum::<u32>()
 }
@@ -57,7 +58,7 @@ fn nodes_weight(on: &NodeSelector) -> u32 {
         NodeSelector::Named(names) => names.len() as u32,
         NodeSelector::Role(selector) if selector.is_one_server() => 2,
         NodeSelector::Role(_) => NODE_SET_WEIGHT,
-        NodeSelector::Balancer => 1,
+        NodeSelector::Balancer | NodeSelector::Caller | NodeSelector::Callee => 1,
         NodeSelector::Leader
         | NodeSelector::Follower
         | NodeSelector::Ahead

@@ -1,10 +1,10 @@
 //! Renames or removes nodes throughout a plan.
 
 use paxosctl_engine::fault::{
-    FaultSpec, GroupMember, LinkSelector, NodeSelector, Partition, PartitionShape, Selector,
-    ServerMode,
+    CallPattern, CallSelector, FaultSpec, GroupMember, LinkSelector, NodeSelector, Partition,
+    PartitionShape, Selector, ServerMode,
 };
-use paxosctl_engine::plan::{Fault, Plan, Traffic, TrafficAction};
+use paxosctl_engine::plan::{Activity, Fault, Plan, Traffic, TrafficAction, TriggerEvent};
 
 /// Maps a node name to its new name, or to `None` to remove the node.
 pub(super) type NodeRenamer<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -22,7 +22,13 @@ pub(super) fn rename_nodes(plan: &Plan, rename: NodeRenamer) -> Plan {
     plan.faults = plan
         .faults
         .into_iter()
-        .filter_map(|fault| {
+        .filter_map(|mut fault| {
+            if let Some(when) = &mut fault.when
+                && let TriggerEvent::Match(wanted) = &mut when.event
+                && let Activity::Call(call) = &mut wanted.activity
+            {
+                call.pattern = rename_in_pattern(&call.pattern, rename)?;
+            }
             let spec = rename_in_spec(fault.spec, rename)?;
             Some(Fault { spec, ..fault })
         })
@@ -128,8 +134,21 @@ fn rename_in_spec(spec: FaultSpec, rename: NodeRenamer) -> Option<FaultSpec> {
             Selector::Links(non_empty(links.collect())?)
         }
         Selector::Partition(partition) => Selector::Partition(self::partition(partition, rename)?),
+        Selector::Calls(CallSelector::Matching(pattern)) => {
+            Selector::Calls(CallSelector::Matching(rename_in_pattern(pattern, rename)?))
+        }
+        Selector::Calls(CallSelector::Held) => return Some(spec),
     };
     Some(FaultSpec { on, ..spec })
+}
+
+/// Returns `None` if the caller or the callee is gone.
+fn rename_in_pattern(pattern: &CallPattern, rename: NodeRenamer) -> Option<CallPattern> {
+    let mut pattern = pattern.clone();
+    for party in pattern.from.iter_mut().chain(&mut pattern.to) {
+        *party = rename(party)?;
+    }
+    Some(pattern)
 }
 
 fn partition(original: &Partition, rename: NodeRenamer) -> Option<Partition> {

@@ -25,6 +25,8 @@ impl FaultSimplifier {
                 let simpler = simpler.map(|cut| FaultSpec::cut(cut).with_ports(&spec.ports()));
                 return with_params.chain(simpler).collect();
             }
+            // With another status, a correct caller may draw other conclusions about its request.
+            Selector::Calls(_) => return Vec::new(),
             Selector::Nodes(nodes) => self
                 .nodes(nodes)
                 .into_iter()

@@ -108,7 +108,11 @@ impl Simulation {
             Action::Add { server } => self.add_server(server),
             Action::Remove { server } => self.remove_server(server),
             Action::Replace { server } => self.replace_server(server),
-            Action::Upgrade { .. } | Action::Step { .. } | Action::Damage { .. } => {
+            Action::Upgrade { .. }
+            | Action::Step { .. }
+            | Action::Damage { .. }
+            | Action::Call { .. }
+            | Action::Responses { .. } => {
                 return Err(unsupported_action());
             }
         };

@@ -174,6 +174,7 @@ pub(crate) fn action(action: &Action) -> String {
         Action::Remove { .. } => "remove",
         Action::Replace { .. } => "replace",
         Action::Step { step, .. } => step,
+        Action::Call { .. } | Action::Responses { .. } => "intercept calls",
         Action::Links { rules } if rules.is_empty() => return "all links are healthy".into(),
         Action::Links { rules } => {
             return format!("{} in force", count(rules.len() as u64, "link rule"));

@@ -96,5 +96,6 @@ fn may_end_outage(plan: &Plan, fault: &Fault) -> bool {
                 FaultEffect::Pause | FaultEffect::Machine(_)
             )
     };
-    fault.spec.effect().is_instantaneous() || plan.faults.iter().any(impairs_server)
+    let effect = fault.spec.effect();
+    !effect.acts_on_calls() && (effect.is_instantaneous() || plan.faults.iter().any(impairs_server))
 }

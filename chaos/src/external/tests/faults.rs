@@ -52,6 +52,7 @@ pub(super) fn add_action(
     changes: Vec<NodeChange>,
 ) {
     run.lines.push(Line::Action(ActionLine {
+        call: None,
         at_us: at_ms * 1_000,
         done_us: at_ms * 1_000 + 500,
         fault: "f1".to_owned(),

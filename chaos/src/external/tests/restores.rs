@@ -33,6 +33,7 @@ fn add_actions(run: &mut SyntheticRun, faults: &str, failed: &str) {
             },
         };
         run.lines.push(Line::Action(ActionLine {
+            call: None,
             at_us,
             done_us: at_us + 20_000,
             fault: fault.id.clone(),

@@ -6,8 +6,9 @@ use std::time::Duration;
 use super::system::put_map;
 use super::text::{YamlMap, list, one_or_list, quoted, scalar};
 use crate::fault::{
-    FaultEffect, FaultKind, FaultSpec, HealPolicy, NodeSelector, ParamValue, Partition,
-    PartitionShape, Selector, SelectorKind, SystemClass, format_links, ports,
+    CallPattern, CallSelector, FaultEffect, FaultKind, FaultSpec, HealPolicy, NodeSelector,
+    ParamType, ParamValue, Partition, PartitionShape, Selector, SelectorKind, SystemClass,
+    format_links, ports,
 };
 use crate::plan::{Activity, Arming, Fault, Match, Plan, RandomFaults, Trigger, TriggerEvent};
 use crate::units::{format_duration, format_duration_range, format_share};
@@ -78,6 +79,7 @@ fn match_map(wanted: &Match) -> YamlMap {
     match &wanted.activity {
         Activity::Prints(text) => map.put("prints", watched(text)),
         Activity::Reaches(id) => map.put("reaches", watched(id)),
+        Activity::Call(call) => map.put(call.stage.key(), pattern_map(&call.pattern).flow()),
         Activity::File(file) => {
             map.put(&file.event, watched(&file.pattern.to_string()));
             map.put_some("stage", file.is_before.then_some("before"));
@@ -91,6 +93,14 @@ fn match_map(wanted: &Match) -> YamlMap {
     map.put_some("nth", (wanted.nth > 1).then(|| wanted.nth.to_string()));
     let probability = Some(wanted.probability).filter(|share| *share < 1.0);
     map.put_some("probability", probability.map(format_share));
+    map
+}
+
+fn pattern_map(pattern: &CallPattern) -> YamlMap {
+    let mut map = YamlMap::default();
+    map.put_some("from", pattern.from.as_deref().map(scalar));
+    map.put_some("to", pattern.to.as_deref().map(scalar));
+    map.put_some("name", pattern.name.as_deref().map(quoted));
     map
 }
 
@@ -123,6 +133,10 @@ fn emit_spec(spec: &FaultSpec) -> String {
         Selector::Links(links) => one_or_list(&format_links(links)),
         Selector::Partition(Partition::Shape(PartitionShape::Isolate(nodes))) => emit_nodes(nodes),
         Selector::Partition(partition) => scalar(&partition.to_string()),
+        Selector::Calls(CallSelector::Held) => scalar(&spec.on.to_string()),
+        Selector::Calls(CallSelector::Matching(pattern)) => {
+            return with_params(pattern_map(pattern), spec);
+        }
         Selector::Modes(modes) => {
             for mode in modes {
                 map.put(&emit_nodes(&mode.servers), quoted(&mode.mode.to_string()));
@@ -134,16 +148,24 @@ fn emit_spec(spec: &FaultSpec) -> String {
         map.put(&scalar(&step), on);
         return map.flow();
     }
-    let is_link_fault = spec.kind.target == SelectorKind::Links;
-    if spec.non_default_params().next().is_none() && !is_link_fault {
+    let needs_map = matches!(spec.kind.target, SelectorKind::Links | SelectorKind::Calls);
+    if spec.non_default_params().next().is_none() && !needs_map {
         return on;
     }
     map.put(spec.kind.target_key(), on);
+    with_params(map, spec)
+}
+
+/// Emits the map of a fault's selector, followed by its parameters.
+fn with_params(mut map: YamlMap, spec: &FaultSpec) -> String {
     for (key, value) in spec.non_default_params() {
         match value {
             ParamValue::Variables(env) => {
                 let env = env.iter().map(|(name, text)| (name, quoted(text)));
                 put_map(&mut map, key.name, env);
+            }
+            ParamValue::Word(word) if matches!(key.takes, ParamType::Flag) => {
+                map.put(key.name, *word)
             }
             value => map.put(key.name, one_or_list(&value.texts())),
         }

@@ -27,6 +27,7 @@ impl ActionOrigin {
             injection: round,
             step: FaultStep::Heal,
             planned: "heal all".to_owned(),
+            call: None,
         }
     }
 }
@@ -91,6 +92,9 @@ impl Run<'_> {
         if !links.is_empty() {
             let rules: Vec<Rule> = links.into_values().flatten().collect();
             self.apply_links(&cause, target_names(&rules));
+        }
+        if !std::mem::take(&mut self.faults.responses).is_empty() {
+            self.apply_responses(&cause, Vec::new());
         }
         self.heal_all_host_faults(&cause);
         let mut holders = BTreeSet::<InjectionId>::from_iter(self.faults.holds.injections());

@@ -7,7 +7,7 @@ use paxosctl_faults::host::HostFaultRule;
 use paxosctl_faults::link::Rule;
 
 use super::{members, rules};
-use crate::fault::{DiskDamage, FaultEffect, FaultSpec};
+use crate::fault::{CallSelector, DiskDamage, FaultEffect, FaultSpec, ResponseRule, Selector};
 use crate::name::server_of;
 use crate::schedule::ResolvedTarget;
 use crate::under_test::Action;
@@ -19,6 +19,8 @@ pub enum Injection {
     LinkRules(Vec<Rule>),
     /// Rules that join those of the other active disk, clock and address faults.
     ServerRules(Vec<HostFaultRule>),
+    /// A rule that joins those of the other active `respond` faults.
+    ResponseRule(ResponseRule),
     /// Actions, each of which begins when the previous action has ended.
     Actions(Vec<Action>),
 }
@@ -41,6 +43,18 @@ impl Injection {
         states: NodeStates<'_>,
         seed: u64,
     ) -> Injection {
+        if let (
+            FaultEffect::Responses(response),
+            Selector::Calls(CallSelector::Matching(pattern)),
+        ) = (spec.effect(), &spec.on)
+        {
+            return Injection::ResponseRule(ResponseRule {
+                id: id.to_owned(),
+                pattern: pattern.clone(),
+                probability: spec.params.share("probability"),
+                response,
+            });
+        }
         let ResolvedTarget::Nodes(nodes) = target.clone() else {
             return Injection::LinkRules(rules(id, spec, target));
         };
@@ -93,7 +107,10 @@ impl Injection {
                 });
                 return Injection::ServerRules(rules.collect());
             }
-            FaultEffect::Links(_) | FaultEffect::Modes => unreachable!("they act on links"),
+            FaultEffect::Links(_)
+            | FaultEffect::Modes
+            | FaultEffect::Call(_)
+            | FaultEffect::Responses(_) => unreachable!("they act on links"),
         };
         actions.retain(|action| !action.has_no_nodes());
         actions.push(last);

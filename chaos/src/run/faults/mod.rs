@@ -3,6 +3,7 @@
 //! Faults can overlap. A node that two faults took down or paused comes back when the last of them heals, and the rules
 //! of all active link faults apply together. A kill ends a pause: the restarted process runs.
 
+mod calls;
 mod final_heal;
 mod holds;
 mod host;
@@ -31,9 +32,9 @@ use rules::target_names;
 pub(super) use target::TargetSearch;
 
 use super::{Progress, Run, Task};
-use crate::fault::FaultEffect;
+use crate::fault::{FaultEffect, ResponseRule};
 use crate::saved::history::{ActionLine, FaultStep, Line, micros};
-use crate::saved::record::PresumedLeader;
+use crate::saved::record::{HeldCall, PresumedLeader};
 use crate::schedule::{ResolveError, ResolvedTarget, derive_seed};
 use crate::under_test::{Action, NodeChange};
 
@@ -54,6 +55,7 @@ pub(super) struct ActiveFaults {
     stalls: BTreeMap<InjectionId, String>,
     /// The active link faults, with their rules.
     links: BTreeMap<InjectionId, Vec<Rule>>,
+    responses: BTreeMap<InjectionId, ResponseRule>,
     host_faults: ActiveHostFaults,
     reconfigs: PendingReconfigs,
     /// The next program of each node that another fault has kept down in the midst of its upgrade.
@@ -64,7 +66,11 @@ pub(super) struct ActiveFaults {
 impl ActiveFaults {
     /// The injections that hold a node, or whose rules are in force.
     pub fn active(&self) -> BTreeSet<InjectionId> {
-        let with_rules = self.links.keys().chain(self.host_faults.active());
+        let with_rules = self
+            .links
+            .keys()
+            .chain(self.responses.keys())
+            .chain(self.host_faults.active());
         self.holds.injections().chain(with_rules.copied()).collect()
     }
 
@@ -83,6 +89,7 @@ struct ActionOrigin {
     injection: u32,
     step: FaultStep,
     planned: String,
+    call: Option<Box<HeldCall>>,
 }
 
 impl Run<'_> {
@@ -90,6 +97,10 @@ impl Run<'_> {
     pub(super) fn inject(&mut self, injection: InjectionId, resolved: ResolvedTarget) -> bool {
         let fault = &self.plan.faults[injection.fault];
         let cause = self.cause(injection, FaultStep::Break);
+        if let FaultEffect::Call(call_fault) = fault.spec.effect() {
+            self.act_on_call(injection, &cause, Some(call_fault));
+            return true;
+        }
         let mut stopping = self.tracker.down().clone();
         stopping.retain(|node| self.is_stopping(node));
         let states = NodeStates {
@@ -105,6 +116,11 @@ impl Run<'_> {
             Injection::LinkRules(rules) => {
                 self.faults.links.insert(injection, rules);
                 self.apply_links(&cause, nodes);
+                return true;
+            }
+            Injection::ResponseRule(rule) => {
+                self.faults.responses.insert(injection, rule);
+                self.apply_responses(&cause, nodes);
                 return true;
             }
             Injection::ServerRules(rules) => {
@@ -224,10 +240,20 @@ impl Run<'_> {
                 let healed = self.faults.links.remove(&injection).unwrap_or_default();
                 self.apply_links(&cause, target_names(&healed));
             }
+            FaultEffect::Call(fault) if fault.is_lasting() => {
+                self.act_on_call(injection, &cause, None)
+            }
+            FaultEffect::Responses(_) => {
+                self.faults.responses.remove(&injection);
+                self.apply_responses(&cause, Vec::new());
+            }
             FaultEffect::Machine(_) => self.heal_host_fault(injection, &cause),
             FaultEffect::Step(_) => self.heal_removal(injection, &cause),
             // These are instantaneous or permanent.
-            FaultEffect::Restart | FaultEffect::Upgrade(_) | FaultEffect::Members(_) => {}
+            FaultEffect::Restart
+            | FaultEffect::Upgrade(_)
+            | FaultEffect::Members(_)
+            | FaultEffect::Call(_) => {}
         }
     }
 
@@ -249,6 +275,7 @@ impl Run<'_> {
             injection: injection.number,
             step,
             planned: fault.spec.to_string(),
+            call: self.trigger_call(injection).cloned().map(Box::new),
         }
     }
 
@@ -303,6 +330,7 @@ impl Run<'_> {
             action,
             changes,
             error,
+            call: cause.call.clone(),
         }
     }
 
@@ -389,7 +417,10 @@ impl Run<'_> {
 
     /// Records that a fault is not injected.
     pub(super) fn omit(&mut self, injection: InjectionId, reason: &ResolveError) {
-        let cause = self.cause(injection, FaultStep::Break);
+        let cause = ActionOrigin {
+            call: None,
+            ..self.cause(injection, FaultStep::Break)
+        };
         let nodes = Vec::new();
         let action = match self.plan.faults[injection.fault].spec.effect() {
             FaultEffect::Kill => Action::Kill { nodes },
@@ -406,6 +437,11 @@ impl Run<'_> {
             },
             FaultEffect::Members(change) => members::action(change, String::new()),
             FaultEffect::Step(step) => Action::Step { nodes, step },
+            FaultEffect::Call(_) => Action::Call {
+                trigger: injection.fault,
+                fault: None,
+            },
+            FaultEffect::Responses(_) => Action::Responses { rules: Vec::new() },
         };
         let outcome = (Vec::new(), Some(reason.to_string()));
         self.record_noop(&cause, Vec::new(), action, outcome);

@@ -89,6 +89,12 @@ impl Run<'_> {
         let mut view = self.tracker.view();
         view.down.extend(self.absent_servers().cloned());
         view.trigger = self.trigger_target(injection);
+        view.call =
+            (self.trigger_call(injection)).map(|call| (call.caller.clone(), call.callee.clone()));
+        if fault.spec.effect().acts_on_calls() {
+            // A rule also answers the clients that join later.
+            view.clients = crate::schedule::clients(self.plan);
+        }
         if fault.spec.selects(&NodeSelector::Ahead) {
             view.ahead = search.ask(self.backend, None).ok();
         }

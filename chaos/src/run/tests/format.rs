@@ -11,6 +11,8 @@ pub(super) fn action_text(line: &ActionLine) -> String {
         Action::Pause { nodes } => ("pause", nodes.join(" ")),
         Action::Resume { nodes } => ("resume", nodes.join(" ")),
         Action::Links { rules } => ("links", format!("{} rules", rules.len())),
+        Action::Call { fault, .. } => ("call", format!("{fault:?}")),
+        Action::Responses { rules } => ("responses", format!("{} rules", rules.len())),
         Action::Machine { rules } => {
             let nodes: Vec<&str> = rules.iter().map(|rule| rule.node.as_str()).collect();
             ("machine", nodes.join(" "))
@@ -35,6 +37,7 @@ pub(super) fn action_text(line: &ActionLine) -> String {
             NodeChange::Links { .. }
             | NodeChange::LinksLater { .. }
             | NodeChange::Clock { .. }
+            | NodeChange::Intercepted { .. }
             | NodeChange::ClockGap { .. } => None,
             NodeChange::Machine { node, .. } => Some(format!("{node} told")),
             NodeChange::MachineLater { node, .. } => Some(format!("{node} told later")),

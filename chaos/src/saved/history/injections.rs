@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 
 use paxosctl_judge::OrderBy;
+use paxosctl_text::sanitize;
 
 use super::{ActionLine, FaultStep, HEAL};
+use crate::fault::CallFault;
 use crate::name;
 use crate::saved::history::fault_label::names_targets;
+use crate::saved::record::HeldCall;
 use crate::under_test::{Action, NodeChange};
 
 /// Maximum number of nodes or links named in a description; the rest are counted.
@@ -42,10 +45,10 @@ impl Injection<'_> {
             .unwrap_or(0)
     }
 
-    /// Time at which its heal started. An action that only starts nodes or changes the membership has no lasting
+    /// Time at which its heal started. An action that only starts nodes, ends a call or changes the membership has no lasting
     /// disturbance, and counts as healed once in force.
     pub fn heal_started_us(&self) -> Option<u64> {
-        if self.only_starts() || self.changes_members() {
+        if self.needs_no_heal() || self.changes_members() {
             return Some(self.in_force_us());
         }
         self.heals.iter().map(|line| line.at_us).min()
@@ -55,7 +58,7 @@ impl Injection<'_> {
     pub fn healed_us(&self) -> Option<u64> {
         let is_blocking_action =
             self.is_operator_action() && self.heals.iter().all(|line| line.fault == HEAL);
-        if is_blocking_action || self.only_starts() || self.changes_members() {
+        if is_blocking_action || self.needs_no_heal() || self.changes_members() {
             return Some(self.in_force_us());
         }
         self.heals.iter().map(|line| line.done_us).max()
@@ -70,7 +73,7 @@ impl Injection<'_> {
     pub fn heals_itself(&self) -> bool {
         // A plan cannot know when an operator action ends.
         let is_planned = |line: &&ActionLine| line.fault != HEAL && !self.is_operator_action();
-        self.only_starts() || self.heals.last().is_some_and(is_planned)
+        self.needs_no_heal() || self.heals.last().is_some_and(is_planned)
     }
 
     /// Whether other faults, such as `restart`, ended the injection.
@@ -125,8 +128,38 @@ impl Injection<'_> {
             .any(|line| matches!(line.action, Action::Links { .. }))
     }
 
-    /// Describes the injection as `f1 (kill leader: s2)`, naming only the first few nodes or links.
+    /// The call that triggered the injection.
+    pub fn call(&self) -> Option<&HeldCall> {
+        self.breaks.iter().find_map(|line| line.call.as_deref())
+    }
+
+    /// The fault that was applied to that call, if it was the target.
+    pub(crate) fn call_fault(&self) -> Option<&CallFault> {
+        self.breaks.iter().find_map(|line| match &line.action {
+            Action::Call { fault, .. } => fault.as_ref(),
+            _ => None,
+        })
+    }
+
+    /// Whether the fault installed a rule that answers calls.
+    pub(crate) fn answers_calls(&self) -> bool {
+        (self.breaks.iter()).any(|line| matches!(line.action, Action::Responses { .. }))
+    }
+
+    /// Describes the injection as `f1 (kill leader: s2)`, naming only the first few nodes or links, and its call.
     pub fn describe(&self) -> String {
+        let call = self.call().map(|call| sanitize(&call.to_string()));
+        let text = match (self.call_fault(), call) {
+            (Some(fault), Some(call)) => fault.describe(&call),
+            (None, Some(call)) => format!("{}, at {call}", self.with_targets()),
+            _ if self.answers_calls() => sanitize(self.planned),
+            _ => self.with_targets(),
+        };
+        format!("{} ({text})", self.fault)
+    }
+
+    /// `kill leader: s2`
+    fn with_targets(&self) -> String {
         let mut resolved: Vec<&str> = Vec::new();
         for name in self.breaks.iter().flat_map(|line| &line.resolved) {
             if !resolved.contains(&name.as_str()) {
@@ -139,9 +172,9 @@ impl Injection<'_> {
                 .unwrap_or_else(|| format!("{names} and {} more", resolved.len() - MAX_NAMED));
         }
         if names_targets(self.planned, &resolved) {
-            format!("{} ({})", self.fault, self.planned)
+            self.planned.to_owned()
         } else {
-            format!("{} ({}: {names})", self.fault, self.planned)
+            format!("{}: {names}", self.planned)
         }
     }
 
@@ -150,12 +183,11 @@ impl Injection<'_> {
         actions.into_iter().all(Action::changes_members)
     }
 
-    fn only_starts(&self) -> bool {
-        self.breaks.iter().all(|line| {
-            matches!(
-                line.action,
-                Action::Start { .. } | Action::Upgrade { .. } | Action::Resume { .. }
-            )
+    fn needs_no_heal(&self) -> bool {
+        self.breaks.iter().all(|line| match &line.action {
+            Action::Start { .. } | Action::Upgrade { .. } | Action::Resume { .. } => true,
+            Action::Call { fault, .. } => fault.as_ref().is_some_and(|fault| !fault.is_lasting()),
+            _ => false,
         })
     }
 }
@@ -258,7 +290,7 @@ fn restarts<'a>(
     let mut has_all = true;
     for line in &injection.breaks {
         if matches!(line.action, Action::Links { .. } | Action::Machine { .. })
-            || injection.only_starts()
+            || injection.needs_no_heal()
         {
             return (Vec::new(), false);
         }
@@ -308,6 +340,7 @@ mod tests {
             other => unreachable!("{other:?}"),
         };
         ActionLine {
+            call: None,
             at_us,
             done_us: at_us + 1,
             fault: fault.to_owned(),

@@ -48,7 +48,7 @@ use paxosctl_node::ids::Slot;
 use paxosctl_node::value::Value;
 use serde::{Deserialize, Serialize};
 
-use crate::saved::record::{Circumstances, Record};
+use crate::saved::record::{Circumstances, HeldCall, Record};
 use crate::under_test::{
     Action, ExecutionMode, LinkHits, LogSource, MessageCounts, NodeChange, Readiness,
 };
@@ -179,6 +179,9 @@ pub struct ActionLine {
     pub changes: Vec<NodeChange>,
     /// Reason that the action could not be executed, if any.
     pub error: Option<String>,
+    /// The call that triggered the injection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub call: Option<Box<HeldCall>>,
 }
 
 /// Whether an action injects or heals a fault.

@@ -268,6 +268,7 @@ impl ProcessStates {
             NodeChange::Resumed { node } => close(&mut self.paused, node, at_us, done_us),
             NodeChange::Stepped { .. }
             | NodeChange::ClockGap { .. }
+            | NodeChange::Intercepted { .. }
             | NodeChange::Joined { .. }
             | NodeChange::Left { .. }
             | NodeChange::Links { .. }

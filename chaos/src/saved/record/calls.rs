@@ -1,6 +1,11 @@
 //! The calls that the switch has observed. A *call* is a request on a TCP connection and its response. docs/calls.md defines the terms.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
+
+use crate::fault::{CallPattern, CallStage};
+use crate::name::RESERVED;
 
 /// All calls of a run, from the start of the plan's time. Similar calls are merged, so that its size does not grow with their rate.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -154,5 +159,52 @@ impl CallLog {
     pub fn of_load(&self) -> impl DoubleEndedIterator<Item = (&CallKind, &CallBatch)> + Clone {
         self.iter()
             .filter(|(kind, _)| kind.origin == CallOrigin::Load)
+    }
+}
+
+/// The call that fired a fault's trigger.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct HeldCall {
+    pub stage: CallStage,
+    /// The host that made the call, such as `s1`.
+    pub caller: String,
+    /// The host that was called.
+    pub callee: String,
+    /// The caller as a trigger names it: its role, a sidecar's name, `servers` or `clients`.
+    pub from: String,
+    /// The callee as a trigger names it.
+    pub to: String,
+    /// A template, such as `POST /orders/?`.
+    pub name: String,
+}
+
+impl HeldCall {
+    /// The pattern of the calls with this name between the same roles.
+    pub fn pattern(&self) -> CallPattern {
+        CallPattern {
+            from: Some(self.from.clone()),
+            to: Some(self.to.clone()),
+            name: Some(self.name.clone()),
+        }
+    }
+}
+
+/// `` the response to `INSERT charges` from app to db ``. A host without a role keeps its own name.
+impl fmt::Display for HeldCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [from, to] =
+            [(&self.from, &self.caller), (&self.to, &self.callee)].map(|(party, host)| {
+                if RESERVED.contains(&party.as_str()) {
+                    host
+                } else {
+                    party
+                }
+            });
+        let message = match self.stage {
+            CallStage::Request => "the request",
+            CallStage::Response => "the response to",
+        };
+        write!(f, "{message} `{}` from {from} to {to}", self.name)
     }
 }

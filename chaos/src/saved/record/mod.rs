@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
-pub use calls::{CallBatch, CallKind, CallLevel, CallLog, CallOrigin, CallOutcome};
+pub use calls::{CallBatch, CallKind, CallLevel, CallLog, CallOrigin, CallOutcome, HeldCall};
 pub use circumstances::{
     AllowedExit, Circumstances, ClientOutage, CpuWait, CutWrite, ForcedStop, NameOutage,
     NewAddress, PresumedLeader, ProbeDelay, ProcessCrash, Recreation, Removal, RoleLeader,

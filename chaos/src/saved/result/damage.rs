@@ -344,7 +344,10 @@ impl RunResult {
         let nested = begun.rev().take_while(|it| !is_active(it));
         nested
             .filter(|it| it.healed_at_us >= Some(from_us.saturating_sub(RECENT_US)))
-            .map(|it| format!("{} ({})", it.fault, it.planned))
+            .map(|it| match &it.call {
+                Some(call) => sanitize(&format!("{} ({}, at {call})", it.fault, it.planned)),
+                None => format!("{} ({})", it.fault, it.planned),
+            })
             .collect()
     }
 

@@ -422,6 +422,9 @@ pub struct FaultRow {
     /// The packets that its rules affected on each link, if they were counted per link.
     #[serde(default)]
     pub links: Vec<LinkRow>,
+    /// The call that triggered the injection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub call: Option<crate::saved::record::HeldCall>,
 }
 
 /// The packets that a fault's rules affected on one link.

@@ -113,9 +113,18 @@ fn fault() -> impl Strategy<Value = String> {
         "new_address: s2, restart_after: 1s",
         "for: 1s, fail_lookup: leader",
         "for: 1s, stale_lookup: s1",
+        "for: 1s, respond: {to: s1, status: 429, headers: {Retry-After: 1}, probability: 50%}",
+    ]);
+    let at_call = one_of(&[
+        "lose: call()",
+        "for: 1s, hold: call()",
+        "for: 1s, silence: call()",
+        "respond: {call: call(), execute: true}",
+        "kill: callee(), restart_after: 1s",
     ]);
     prop_oneof![
         6 => (at, action).prop_map(|(at, action)| format!("{at}, {action}")),
+        1 => at_call.prop_map(|action| format!("when: {{request: {{to: s1, name: \"GET *\"}}}}, {action}")),
         1 => time().prop_map(|at| format!("at: {at}, for: 9s, random: {{every: 1s..2s}}")),
     ]
 }

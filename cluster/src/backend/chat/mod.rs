@@ -409,7 +409,11 @@ impl Backend for ChatBackend {
             Action::Remove { server } => self.begin_reconfig(MembersChange::Remove, server),
             Action::Replace { server } => self.begin_reconfig(MembersChange::Replace, server),
             // Chat plans with such faults are rejected at parse time.
-            Action::Upgrade { .. } | Action::Step { .. } | Action::Damage { .. } => {
+            Action::Upgrade { .. }
+            | Action::Step { .. }
+            | Action::Damage { .. }
+            | Action::Call { .. }
+            | Action::Responses { .. } => {
                 Err(BackendError("the chat does not support this action".into()))
             }
         }?;

@@ -25,6 +25,17 @@ impl ExternalBackend {
             Action::Links { rules } => {
                 return self.faults.set_links(rules, &self.nodes, &mut self.journal);
             }
+            Action::Call { trigger, fault } => {
+                return Ok(self
+                    .triggers
+                    .calls
+                    .act(*trigger, fault.as_ref(), &self.nodes));
+            }
+            Action::Responses { rules } => {
+                return self
+                    .faults
+                    .set_responses(rules, &self.nodes, &mut self.journal);
+            }
             Action::Machine { rules } => {
                 let changes = self.faults.set_host_faults(
                     rules,

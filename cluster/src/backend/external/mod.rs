@@ -14,7 +14,7 @@
 //! | `nodes` | the network, the servers and sidecars, and their readiness |
 //! | `client` | the plan's clients |
 //! | `monitors` | evidence from assertions, storage, output, resources and CPU waits |
-//! | `faults` | the rules in force on links, disks, clocks and addresses |
+//! | `faults` | the rules in force on links, calls, disks, clocks and addresses |
 //! | `leaders` | the leader probes |
 //! | `triggers` | the armed triggers |
 //! | `operator` | operator actions and digests |

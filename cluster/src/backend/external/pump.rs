@@ -33,6 +33,7 @@ impl ExternalBackend {
 
         // The disks' threads have no clock of the run, and the traffic below causes their events.
         self.triggers.set_time(self.journal.now_us());
+        self.triggers.calls.poll(&self.nodes, &mut self.journal);
         self.operator.poll(&mut self.nodes);
 
         // The closing phase consumes the completions of the traffic.
@@ -120,6 +121,7 @@ impl ProcessMonitor for ExternalBackend {
             .iter()
             .filter_map(|server| server.sandbox.fd());
         let hosts = hosts.chain(self.commands.fds(&self.nodes));
+        let hosts = hosts.chain(self.nodes.calls().wakeup_fd());
         let client_fds = self
             .clients
             .iter()

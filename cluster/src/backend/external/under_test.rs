@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use paxosctl_engine::plan::{Load, Watch};
-use paxosctl_engine::saved::record::{Circumstances, CpuWait};
+use paxosctl_engine::saved::record::{Circumstances, CpuWait, HeldCall};
 use paxosctl_engine::system::Rejoin;
 use paxosctl_engine::under_test::{
     Action, Backend, BackendError, ClientBackend, ClosingStage, CommandId, CommandResult,
@@ -246,13 +246,17 @@ impl TriggerBackend for ExternalBackend {
             .fired_on(id, &self.nodes, self.leaders.terms(), &mut self.journal)
     }
 
+    fn held_call(&mut self, id: usize) -> Option<HeldCall> {
+        self.triggers.calls.held(id).cloned()
+    }
+
     fn why_watch_not_fired(&mut self, id: usize) -> Option<String> {
         self.triggers
             .watch_hint(id, &self.nodes, self.leaders.terms(), &self.journal)
     }
 
     fn end_watch(&mut self, id: usize) {
-        self.triggers.disarm(id, &mut self.journal);
+        self.triggers.disarm(id, &self.nodes, &mut self.journal);
     }
 
     fn has_lost_thread(&mut self, id: usize) -> bool {

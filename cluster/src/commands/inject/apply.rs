@@ -169,7 +169,13 @@ fn prepare(
     outcome: &mut Outcome,
 ) -> Result<Option<FaultRequest>, Failure> {
     let mut raw = request.fault.clone();
-    raw.on = session.with_server_names(&raw.on);
+    // A pattern of calls names a service as a whole.
+    if raw
+        .fault_kind()
+        .is_none_or(|kind| kind.target != SelectorKind::Calls)
+    {
+        raw.on = session.with_server_names(&raw.on);
+    }
     let duration = (request.duration.as_ref()).map(|(key, length)| (*key, length.as_str()));
     let mut view = session.view()?;
     let mut fault = session.parse_fault(&raw, duration, &view)?;

@@ -162,7 +162,15 @@ pub(super) fn from_records(
                     });
                 }
             }
-            FaultEffect::Links(_) | FaultEffect::Modes => {}
+            FaultEffect::Responses(_) if changes.iter().any(sets_links) => {
+                let heal = later.iter().find(|record| is_healed(record, ""));
+                let item = raw.yaml(std::slice::from_ref(&raw.on));
+                faults.push(done(heal.map(FaultRecord::at_us), item));
+            }
+            FaultEffect::Links(_)
+            | FaultEffect::Modes
+            | FaultEffect::Call(_)
+            | FaultEffect::Responses(_) => {}
         }
     }
     faults

@@ -56,6 +56,8 @@ pub(super) fn start(
         plan.cluster.disk = Some(DiskKind::Breakable);
     }
     plan.cluster.clocks.get_or_insert_default();
+    // `respond` may follow, and a connection can be decoded only from its first byte.
+    plan.requests_calls = true;
     let seed = plan.seed.map_or_else(default_seed, Ok)?;
     let servers = plan.cluster.servers;
     note(&format!(

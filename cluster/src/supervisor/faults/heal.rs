@@ -62,7 +62,11 @@ impl FaultOwner {
         let faults: Vec<ManualFault> = faults.cloned().collect();
         self.cancel_queued(scope, report);
         self.heal_pauses(system, scope, &description, report);
-        for category in [FaultCategory::Network, FaultCategory::Host] {
+        for category in [
+            FaultCategory::Network,
+            FaultCategory::Calls,
+            FaultCategory::Host,
+        ] {
             match scope {
                 HealScope::Nodes(nodes) => self.narrow_rules(system, category, nodes, report),
                 _ => self.remove_rules(system, category, scope, report),
@@ -210,12 +214,12 @@ impl FaultOwner {
         report: &mut Report,
     ) {
         let faults = self.table.values().filter(|fault| {
-            let has_rules = !fault.link_rules.is_empty() || !fault.server_rules.is_empty();
-            fault.category == category && scope.has_fault(fault.id) && has_rules
+            fault.category == category && scope.has_fault(fault.id) && fault.rule_count() > 0
         });
         let healed = faults.map(|fault| ManualFault {
             link_rules: Vec::new(),
             server_rules: Vec::new(),
+            response_rule: None,
             ..fault.clone()
         });
         let healed: Vec<ManualFault> = healed.collect();

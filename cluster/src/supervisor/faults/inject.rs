@@ -59,6 +59,10 @@ impl FaultOwner {
                 (fault.category, fault.link_rules) = (FaultCategory::Network, rules);
                 self.add_rules(system, fault, &mut operation);
             }
+            (Injection::ResponseRule(rule), _) => {
+                (fault.category, fault.response_rule) = (FaultCategory::Calls, Some(rule));
+                self.add_rules(system, fault, &mut operation);
+            }
             (Injection::ServerRules(rules), _) => {
                 (fault.category, fault.server_rules) = (FaultCategory::Host, rules);
                 self.add_rules(system, fault, &mut operation);

@@ -234,6 +234,9 @@ impl FaultOwner {
                 publisher.rules.clone_from(&rules);
             }
             system.backend().apply(&Action::Links { rules })
+        } else if category == FaultCategory::Calls {
+            let rules = Vec::from_iter(faults.filter_map(|fault| fault.response_rule.clone()));
+            system.backend().apply(&Action::Responses { rules })
         } else {
             let rules = Vec::from_iter(faults.flat_map(|fault| fault.server_rules.clone()));
             system.backend().apply(&Action::Machine { rules })

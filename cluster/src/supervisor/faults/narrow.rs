@@ -22,25 +22,27 @@ impl FaultOwner {
         report: &mut Report,
     ) {
         let names = nodes.join(",");
-        let rule_count = |fault: &ManualFault| fault.link_rules.len() + fault.server_rules.len();
         let faults = self
             .table
             .values()
             .filter(|fault| fault.category == category);
         for mut fault in Vec::from_iter(faults.cloned()) {
-            let (count, description) = (rule_count(&fault), fault.description.clone());
+            let (count, description) = (fault.rule_count(), fault.description.clone());
             let isolated = isolated_nodes(fault.record.as_ref());
             fault.link_rules = remaining_rules(&fault.link_rules, nodes, &isolated);
             fault
                 .server_rules
                 .retain(|rule| !nodes.contains(&rule.node));
-            if rule_count(&fault) == count {
+            if affects_only(fault.record.as_ref(), nodes) {
+                fault.response_rule = None;
+            }
+            if fault.rule_count() == count {
                 if fault.link_rules.iter().any(|rule| touches(rule, nodes)) {
                     let text =
                         format!("`{description}` stays active, because it targets another node");
                     report.notes.push(text);
                 }
-            } else if rule_count(&fault) == 0 && fault.down.iter().all(|held| nodes.contains(held))
+            } else if fault.rule_count() == 0 && fault.down.iter().all(|held| nodes.contains(held))
             {
                 self.replace_rules(system, vec![fault], format!("heal {description}"), report);
             } else {
@@ -57,6 +59,15 @@ impl FaultOwner {
             }
         }
     }
+}
+
+/// Whether each link of an injection ends at one of these nodes. A rule that answers calls cannot be narrowed.
+fn affects_only(injection: Option<&FaultRecord>, nodes: &[String]) -> bool {
+    let Some(FaultRecord::Break { resolved, .. }) = injection else {
+        return false;
+    };
+    let mut links = resolved.iter().filter_map(|link| parse_link(link));
+    links.all(|(from, to)| nodes.contains(&from) || nodes.contains(&to))
 }
 
 /// The nodes that an `isolate` command named.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use paxosctl_engine::fault::ResponseRule;
 use paxosctl_engine::name::{self, server_of};
 use paxosctl_engine::schedule::ClusterView;
 use paxosctl_faults::host::HostFaultRule;
@@ -15,6 +16,8 @@ use crate::state::{FaultId, FaultRecord};
 #[serde(rename_all = "snake_case")]
 pub enum FaultCategory {
     Network,
+    /// A rule that answers calls.
+    Calls,
     /// A rule on a server's disk, clock or address.
     Host,
     /// A node that is down, paused or restarting, or an operator action in progress.
@@ -33,6 +36,8 @@ pub struct ManualFault {
     pub description: String,
     pub link_rules: Vec<Rule>,
     pub server_rules: Vec<HostFaultRule>,
+    #[serde(default)]
+    pub response_rule: Option<ResponseRule>,
     /// The nodes that the fault keeps down. As in a plan, a node starts when the last such fault is healed.
     pub down: BTreeSet<String>,
     pub paused: BTreeSet<String>,
@@ -54,9 +59,15 @@ impl ManualFault {
         nodes
     }
 
+    pub(super) fn rule_count(&self) -> usize {
+        self.link_rules.len() + self.server_rules.len() + usize::from(self.response_rule.is_some())
+    }
+
     pub(super) fn is_over(&self) -> bool {
-        let has_rules = !self.link_rules.is_empty() || !self.server_rules.is_empty();
-        self.injecting.is_none() && !has_rules && self.down.is_empty() && self.paused.is_empty()
+        self.injecting.is_none()
+            && self.rule_count() == 0
+            && self.down.is_empty()
+            && self.paused.is_empty()
     }
 
     /// Whether the fault keeps this node down, or the server of this process.

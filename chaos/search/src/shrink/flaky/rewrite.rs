@@ -14,7 +14,7 @@ use paxosctl_engine::name::parse_link;
 use paxosctl_engine::plan::{Arming, Failpoint, Fault, Plan, Trigger, TriggerEvent};
 
 /// Margin for the difference between the clocks of a violation and of a fault's record.
-const MARGIN: Duration = Duration::from_millis(50);
+pub(super) const MARGIN: Duration = Duration::from_millis(50);
 
 /// The plan without the faults that did not fire or came after the violation, and without the traffic after it.
 pub(super) fn pruned(plan: &Plan, trace: &Trace) -> Plan {
@@ -242,7 +242,7 @@ fn selector(
                     .collect(),
             )
         }
-        Selector::Nodes(_) | Selector::Modes(_) => return None,
+        Selector::Nodes(_) | Selector::Modes(_) | Selector::Calls(_) => return None,
     })
 }
 

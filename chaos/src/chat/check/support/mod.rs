@@ -305,6 +305,7 @@ impl TestHistory {
     ) {
         self.now_us += 100_000;
         self.lines.push(Line::Action(ActionLine {
+            call: None,
             at_us: self.now_us,
             done_us: self.now_us + 5_000,
             fault: fault.to_string(),

@@ -343,6 +343,7 @@ fn partition_not_loaded_by_a_paused_server_is_uncertain() {
         story.partition(fault, &["s1", "s2", "s3"], &["s1", "s2", "s3"]);
     });
     let paused = Line::Action(crate::saved::history::ActionLine {
+        call: None,
         at_us: 150_000,
         done_us: 155_000,
         fault: "heal".to_string(),
@@ -359,6 +360,7 @@ fn partition_not_loaded_by_a_paused_server_is_uncertain() {
         error: None,
     });
     let resumed = Line::Action(crate::saved::history::ActionLine {
+        call: None,
         at_us: 230_000,
         done_us: 235_000,
         fault: "heal".to_string(),

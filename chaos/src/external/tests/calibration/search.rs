@@ -97,6 +97,7 @@ fn under_faults(result: &RunResult, plan: &Plan) -> RunResult {
             ready_us: None,
             never_ready: Vec::new(),
             level_us: None,
+            call: None,
             bit: true,
             problem: None,
             links: Vec::new(),

@@ -110,6 +110,7 @@ fn rule_count(spec: &FaultSpec, names: &NodeNames) -> u64 {
     let link = |link: &LinkSelector| count_nodes(&link.from, names) * count_nodes(&link.to, names);
     match (spec.effect(), &spec.on) {
         (effect, _) if !effect.has_rules() => 0,
+        (_, Selector::Calls(_)) => 1,
         (_, Selector::Nodes(nodes)) => count_nodes(nodes, names),
         (effect, Selector::Links(links)) => {
             let ends = if effect == FaultEffect::Links(LinkFault::Drop) {
@@ -151,6 +152,8 @@ fn count_nodes(nodes: &NodeSelector, names: &NodeNames) -> u64 {
         | NodeSelector::Ahead
         | NodeSelector::Balancer
         | NodeSelector::ServerOf(_)
+        | NodeSelector::Caller
+        | NodeSelector::Callee
         | NodeSelector::Trigger => 1,
         NodeSelector::Followers | NodeSelector::Servers | NodeSelector::Rest => servers,
         NodeSelector::Clients => clients,

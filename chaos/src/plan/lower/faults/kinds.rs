@@ -6,6 +6,7 @@ pub(super) use ports::random_ports;
 use ports::{port_ranges, read_cut};
 
 use super::FaultScope;
+use super::calls::{PATTERN_KEYS, read_calls, read_headers, read_held_call};
 use super::modes::read_modes;
 use super::steps::{check_upgrade, read_step};
 use super::targets::{new_member, nodes_for, read_links, read_member};
@@ -42,6 +43,14 @@ pub(super) fn fault_spec(
             read_member(reader, entry, scope.names).map(Selector::Nodes),
             Some(kind.default_params()),
         ),
+        SelectorKind::Call => (read_held_call(reader, *entry), Some(kind.default_params())),
+        SelectorKind::Calls => {
+            let key_map = read_key_map(reader, kind, entry)?;
+            (
+                read_calls(reader, &key_map, scope.names),
+                read_params(reader, kind, entry, &key_map, scope),
+            )
+        }
         SelectorKind::Links => {
             let key_map = read_key_map(reader, kind, entry)?;
             let links = match key_map.get("link") {
@@ -86,6 +95,9 @@ fn read_key_map<'a>(
     entry: &RawEntry<'a>,
 ) -> Option<KeyMap<'a>> {
     let mut keys = vec![kind.target_key()];
+    if kind.target == SelectorKind::Calls {
+        keys.extend(PATTERN_KEYS);
+    }
     keys.extend(kind.keys.iter().map(|key| key.name));
     let section = format!("`{}`", kind.name);
     reader.key_map(entry.value, &section, &keys)
@@ -157,6 +169,8 @@ fn param_value(
     match key.takes {
         _ if key.is_port() => Some(crate::fault::ports::value(&port_ranges(reader, entry)?)),
         ParamType::Program => read_program(reader, entry, scope.dir).map(ParamValue::Text),
+        ParamType::Headers => read_headers(reader, entry),
+        ParamType::Text => Some(ParamValue::Text(reader.any_text(entry)?.to_owned())),
         ParamType::Image => Some(ParamValue::Text(resolve_image(
             reader.text(entry)?,
             scope.dir,

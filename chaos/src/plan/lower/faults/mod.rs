@@ -1,5 +1,6 @@
 //! Lowers `faults`: each fault's kind, timing, repetition and duration.
 
+mod calls;
 mod concurrency_limits;
 mod failpoints;
 mod kinds;
@@ -15,6 +16,7 @@ mod triggers;
 use std::path::Path;
 use std::time::Duration;
 
+use calls::check_call_use;
 use concurrency_limits::{active_period, check_concurrency, random_active_period};
 use failpoints::check_failpoint_use;
 use kinds::fault_spec;
@@ -163,6 +165,7 @@ fn read_fault(
     check_repetition(reader, raw, &fault);
     check_trigger_use(reader, raw, entry, &mut fault);
     check_failpoint_use(reader, raw, entry, &fault);
+    check_call_use(reader, raw, entry, &fault);
     Some(fault)
 }
 

@@ -79,6 +79,8 @@ fn are_servers(nodes: &NodeSelector, names: &NodeNames) -> bool {
         | NodeSelector::Ahead
         | NodeSelector::Random(_)
         | NodeSelector::ServerOf(_)
+        | NodeSelector::Caller
+        | NodeSelector::Callee
         | NodeSelector::Trigger
         | NodeSelector::Rest => true,
     }

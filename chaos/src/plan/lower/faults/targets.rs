@@ -91,6 +91,8 @@ pub(super) fn read_member(
         | NodeSelector::Follower
         | NodeSelector::Random(1)
         | NodeSelector::ServerOf(_)
+        | NodeSelector::Caller
+        | NodeSelector::Callee
         | NodeSelector::Trigger => true,
         _ => false,
     };

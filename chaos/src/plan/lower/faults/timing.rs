@@ -12,6 +12,8 @@ use crate::units::format_duration;
 /// More injections than this are surely a mistake.
 const MAX_TIMES: u64 = 10_000;
 
+const ONE_CALL: &str = "it ends one call at once; `times` repeats it";
+
 /// Parses the duration: `for` of a pause or a link fault, `restart_after` of a kill or a stop.
 pub(super) fn read_lasts(
     reader: &mut Reader,
@@ -20,7 +22,8 @@ pub(super) fn read_lasts(
     spec: Option<&FaultSpec>,
     system: Option<&System>,
 ) -> Option<Duration> {
-    let (name, effect) = (kind.name, kind.default_effect());
+    let name = kind.name;
+    let effect = spec.map_or_else(|| kind.default_effect(), FaultSpec::effect);
     let description = system.and_then(System::description);
     let is_reversible = description.zip(spec).is_some_and(|(it, spec)| {
         it.operator.is_removal(spec) && it.operator.add_action().is_some()
@@ -35,6 +38,7 @@ pub(super) fn read_lasts(
             Some("to restart the node after a delay, write restart_after: 2s")
         }
         HealPolicy::Never => Some("membership changes are permanent; undo one with another change"),
+        HealPolicy::AtOnce if effect.acts_on_calls() => Some(ONE_CALL),
         HealPolicy::AtOnce if matches!(effect, FaultEffect::Step(_)) => {
             Some("an operator action runs once; undo it with another action")
         }
@@ -53,6 +57,7 @@ pub(super) fn read_lasts(
             Some("`restart_after` applies to faults that kill or stop a node; write for: 2s")
         }
         HealPolicy::Never => Some("membership changes are permanent; remove the key"),
+        HealPolicy::AtOnce if effect.acts_on_calls() => Some(ONE_CALL),
         HealPolicy::AtOnce if matches!(effect, FaultEffect::Step(_)) => {
             Some("an operator action runs once; remove the key")
         }

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use super::calls::{PATTERN_KEYS, read_pattern};
 use super::failpoints::{MAX_HITS, function_failpoint};
 use super::{FaultScope, system_classes};
-use crate::fault::SystemClass;
+use crate::fault::{CallStage, SystemClass};
 use crate::plan::description::file_activity;
 use crate::plan::error::{SourceSpan, did_you_mean};
 use crate::plan::lower::traffic::read_at;
@@ -12,8 +13,8 @@ use crate::plan::node_names::{NodeNames, read_server};
 use crate::plan::raw::{RawEntry, RawFault, RawWhen};
 use crate::plan::reader::Reader;
 use crate::plan::{
-    Activity, Arming, CommandEvent, Failpoint, Fault, FileActivity, Match, Trigger, TriggerEvent,
-    WatchedServer,
+    Activity, Arming, CallActivity, CommandEvent, Failpoint, Fault, FileActivity, Match, Trigger,
+    TriggerEvent, WatchedServer,
 };
 use crate::system::{CommandRole, System};
 use crate::units;
@@ -80,6 +81,8 @@ fn read_trigger(
         raw.reads_clock,
         raw.starts,
         raw.ends,
+        raw.request,
+        raw.response,
     ];
     let mut events = events.into_iter().flatten();
     let (first, second) = (events.next(), events.next());
@@ -144,10 +147,19 @@ fn read_trigger(
 /// Reports the keys that do not apply to this event.
 fn reject_foreign_keys(reader: &mut Reader, event: &str, raw: &RawWhen) {
     const COUNTED: &str =
-        "it applies to `prints`, to failpoints and to file operations, such as `syncs`";
+        "it applies to `prints`, to calls, to failpoints and to file operations, such as `syncs`";
     let is_file = FileActivity::EVENTS.contains(&event);
     // The kernel splits a write into several requests, so there is no moment before it.
-    let is_counted = is_file || ["prints", "writes", "calls", "reads_clock"].contains(&event);
+    let is_counted = is_file
+        || [
+            "prints",
+            "writes",
+            "calls",
+            "reads_clock",
+            "request",
+            "response",
+        ]
+        .contains(&event);
     let keys = [
         (raw.nth, is_counted, COUNTED),
         (raw.site, event == "calls", "it applies to `calls`"),
@@ -206,7 +218,7 @@ pub(super) fn check_trigger_use(
     if raw.when.is_some() && fault.when.is_none() {
         return;
     }
-    let uses_trigger = fault.spec.on.uses_trigger();
+    let uses_trigger = fault.spec.on.uses_trigger() && !fault.spec.on.uses_call();
     let needs_match = uses_trigger || fault.rearms();
     if let Some(Trigger { event, .. }) = &mut fault.when
         && let TriggerEvent::Prints { server, text } = event
@@ -339,6 +351,23 @@ fn match_trigger(
     let probability = raw
         .probability
         .map_or(Some(1.0), |it| reader.parse_scalar(it, units::share));
+    if !system_classes(scope.system).contains(&SystemClass::InHosts) {
+        let message = format!("`{key}` works only for external systems that run in isolated hosts");
+        let help = "wait for {acked: 100}, {leader_changed: 1} or {ready: s2}";
+        reader.error(entry.key.span, message, help);
+        return None;
+    }
+    let stages = [CallStage::Request, CallStage::Response];
+    if let Some(stage) = stages.into_iter().find(|stage| stage.key() == key) {
+        let keys = reader.key_map(entry.value, &format!("`{key}`"), &PATTERN_KEYS)?;
+        let pattern = read_pattern(reader, &keys, scope.names)?;
+        return Some(TriggerEvent::Match(Match {
+            server: WatchedServer::Any,
+            activity: Activity::Call(CallActivity { stage, pattern }),
+            nth: nth?,
+            probability: probability?,
+        }));
+    }
     let (server, pattern) = watched_server(reader, entry, key, scope)?;
     let activity = if key == "prints" {
         let text = reader.text(pattern)?.to_owned();
@@ -377,12 +406,6 @@ fn watched_server<'a>(
         "calls" => "calls: {any: \"store.Apply\"}".to_owned(),
         key => format!("{key}: {{any: \"wal/*\"}}"),
     };
-    if !system_classes(scope.system).contains(&SystemClass::InHosts) {
-        let message = format!("`{key}` works only for external systems that run in isolated hosts");
-        let help = "wait for {acked: 100}, {leader_changed: 1} or {ready: s2}";
-        reader.error(entry.key.span, message, help);
-        return None;
-    }
     if key == "reads_clock" {
         return Some((server_or_role(reader, entry, scope)?, entry));
     }

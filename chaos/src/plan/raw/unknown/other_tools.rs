@@ -39,8 +39,8 @@ const HINTS: &[(&str, &str, Option<&str>, &str)] = &[
      "it belongs inside the fault: partition: {groups: \"leader | rest\", port: 2380}"),
     (FAULT, "heal stop-partition resume recover", None,
      "a fault heals itself after its duration: write for: 2s, or restart_after: 2s"),
-    (FAULT, "stress stress-chaos cpu memory dns dns-chaos http-chaos", None,
-     "there are no CPU, memory, DNS or HTTP faults; the closest are pause, slow_disk, delay and refuse"),
+    (FAULT, "stress stress-chaos cpu memory dns dns-chaos", None,
+     "there are no CPU, memory or DNS faults; the closest are pause, slow_disk, delay and refuse"),
 ];
 
 /// The key that was intended, if any, and the hint.

@@ -6,8 +6,9 @@ use paxosctl_faults::ServerId;
 use paxosctl_faults::link::{LinkFault, MessageKind, Rule, Side};
 use paxosctl_judge::OrderBy;
 
+use crate::fault::CallFault;
 use crate::name;
-use crate::saved::history::{FaultSpan, ProcessIndex, RunRecord};
+use crate::saved::history::{FaultSpan, ProcessIndex, RunRecord, injections};
 use crate::under_test::{Action, LinkHits, NodeChange};
 
 /// By sender and receiver, the spans in which all messages were dropped.
@@ -107,7 +108,41 @@ pub(super) fn cuts(
             }
         }
     }
+    add_call_faults(record, &mut cuts);
     cuts
+}
+
+/// A link may be cut while we hold or answer its calls, since its nodes may depend on that one connection. It never certainly is.
+fn add_call_faults(record: &RunRecord, cuts: &mut Cuts<Vec<FaultSpan>>) {
+    let is_on_calls =
+        |action: &Action| matches!(action, Action::Call { .. } | Action::Responses { .. });
+    if !record.actions.iter().any(|line| is_on_calls(&line.action)) {
+        return;
+    }
+    for injection in injections(&record.actions) {
+        if !injection.answers_calls() && !injection.call_fault().is_some_and(CallFault::is_lasting)
+        {
+            continue;
+        }
+        let span = FaultSpan {
+            to_us: injection.healed_us().unwrap_or(u64::MAX),
+            ..FaultSpan::open(injection.begun_us(), u64::MAX)
+        };
+        let links = injection.breaks.iter().flat_map(|line| &line.resolved);
+        for (from, to) in links.filter_map(|link| name::parse_link(link)) {
+            // A client that waits for one server may ask no other.
+            let is_client = record.header.clients.contains(&from);
+            let others = if is_client {
+                &record.header.servers[..]
+            } else {
+                &[]
+            };
+            let cuts = cuts.entry(from).or_default();
+            for to in others.iter().cloned().chain([to]) {
+                cuts.entry(to).or_default().push(span);
+            }
+        }
+    }
 }
 
 fn loses_all_of_a_kind(rule: &Rule) -> bool {

@@ -1,4 +1,4 @@
-//! The faults in force on links, disks, clocks and addresses, and the evidence that they have hit.
+//! The faults in force on links, calls, disks, clocks and addresses, and the evidence that they have hit.
 
 mod addresses;
 mod clocks;
@@ -6,9 +6,11 @@ mod damage;
 mod disks;
 mod hits;
 mod links;
+mod responses;
 
 use std::time::Duration;
 
+use paxosctl_engine::fault::ResponseRule;
 use paxosctl_engine::under_test::{BackendError, HostFaultTables, NodeChange};
 use paxosctl_faults::host::HostFaultRule;
 use paxosctl_faults::link::Rule;
@@ -18,14 +20,17 @@ use super::journal::Journal;
 use super::nodes::Nodes;
 use addresses::Addresses;
 use links::LinkFaults;
+use responses::Responses;
 
 pub use addresses::require_names;
 pub use clocks::{survey_changed_clocks, survey_initial_skews};
 pub use damage::{damage, take_offline};
+pub use responses::{call_filter, forged_response};
 
 #[derive(Debug, Default)]
 pub struct Faults {
     links: LinkFaults,
+    responses: Responses,
     /// The rules for disks, clocks and addresses.
     tables: HostFaultTables,
     addresses: Addresses,
@@ -47,6 +52,16 @@ impl Faults {
         journal: &mut Journal,
     ) -> Result<Vec<NodeChange>, BackendError> {
         self.links.set(rules, nodes, journal)
+    }
+
+    /// Replaces the rules that answer calls.
+    pub fn set_responses(
+        &mut self,
+        rules: &[ResponseRule],
+        nodes: &Nodes,
+        journal: &mut Journal,
+    ) -> Result<Vec<NodeChange>, BackendError> {
+        self.responses.set(rules, nodes, journal)
     }
 
     /// Reports the new hits on links and name lookups, if that is due.

@@ -65,6 +65,19 @@ impl NodeMap {
         Some(names)
     }
 
+    /// The hosts that one side of a pattern of calls stands for. A load that runs commands has all their hosts.
+    pub fn hosts_of(&self, party: &str) -> Vec<String> {
+        let own = [OBSERVER, PROBER, OPERATOR, &self.probe];
+        let others = self.others.iter().map(|other| other.name.clone());
+        let clients = Vec::from_iter(others.filter(|name| {
+            !own.contains(&name.as_str()) && !self.description.sidecars.contains_key(name)
+        }));
+        if self.workload.spec().runs_commands && clients.iter().any(|name| name == party) {
+            return self.command_hosts.clone();
+        }
+        self.layout.hosts_of(party, &clients)
+    }
+
     /// The name server's records. Faults spare the hosts from which paxosctl observes the system.
     pub fn directory(&self, faults: Vec<LookupFault>) -> Directory {
         let own = [READER, OBSERVER, PROBER, OPERATOR, &self.probe];

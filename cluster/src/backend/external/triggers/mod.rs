@@ -1,4 +1,4 @@
-//! Armed triggers that count matches in servers' output or file operations.
+//! Armed triggers that count matches in servers' output or file operations. `calls` has the triggers on calls.
 //!
 //! File operations are matched on the disks' threads, so that the matching call is held until the run loop has injected
 //! the fault. Output is counted by the capture threads and matched when the run loop polls.
@@ -6,6 +6,7 @@
 //! A hold cannot deadlock. It blocks only its caller; any signal to the server ends it, as does the end of the
 //! injection, whether or not that succeeded; and it expires on its own.
 
+mod calls;
 mod failpoints;
 mod output;
 
@@ -24,6 +25,7 @@ use super::monitors::{EventCounter, OperationCounts, event_name};
 use super::nodes::Nodes;
 use crate::clock::monotonic;
 use crate::sync_util::lock;
+use calls::CallTriggers;
 use failpoints::Failpoints;
 
 pub use output::{is_triggered, trigger_hint};
@@ -33,6 +35,7 @@ pub struct Triggers {
     /// Shared with the threads of the disks.
     state: Arc<Mutex<State>>,
     failpoints: Failpoints,
+    pub calls: CallTriggers,
 }
 
 #[derive(Debug, Default)]
@@ -80,6 +83,11 @@ pub(super) fn is_watched(who: &str, server: &str, leader: Option<&str>) -> bool 
         "follower" => leader.is_some_and(|leader| leader != server),
         named => named == server,
     }
+}
+
+fn too_few_matches(matches: u64, wanted: u64) -> String {
+    let seen = count(matches, "time");
+    format!("it matched {seen}, and was to fire at match {wanted}")
 }
 
 impl State {
@@ -195,6 +203,9 @@ impl Triggers {
     }
 
     pub fn arm(&mut self, id: usize, watch: &Watch, nodes: &Nodes, terms: &Terms) {
+        if let Activity::Call(call) = &watch.activity {
+            return self.calls.arm(id, watch, call, nodes);
+        }
         if let Activity::Prints(text) = &watch.activity {
             // Earlier output counts only for the triggers that were already armed.
             self.match_output(text, nodes, terms);
@@ -210,8 +221,9 @@ impl Triggers {
         lock(&self.state).armed.insert(id, armed);
     }
 
-    /// Forgets a trigger, and lets its held file operation or thread proceed.
-    pub fn disarm(&mut self, id: usize, journal: &mut Journal) {
+    /// Forgets a trigger, and lets its held file operation, call or thread proceed.
+    pub fn disarm(&mut self, id: usize, nodes: &Nodes, journal: &mut Journal) {
+        self.calls.disarm(id, nodes);
         lock(&self.state).armed.remove(&id);
         let hold = self.failpoints.disarm(id, journal.now_us());
         journal.circumstances_mut().thread_holds.extend(hold);
@@ -286,23 +298,22 @@ impl Triggers {
         }
     }
 
-    /// The likely reason why an armed trigger never fired.
+    /// The likely reason why an armed trigger never fired. A trigger on calls is disarmed.
     pub fn watch_hint(
-        &self,
+        &mut self,
         id: usize,
         nodes: &Nodes,
         terms: &Terms,
         journal: &Journal,
     ) -> Option<String> {
+        if let Some((matches, wanted)) = self.calls.disarm(id, nodes) {
+            return (matches > 0).then(|| too_few_matches(matches, wanted));
+        }
         let state = lock(&self.state);
         let Armed { watch, matches, .. } = state.armed.get(&id)?;
         let matches = matches + self.failpoints.hits(id);
         if matches > 0 {
-            let seen = count(matches, "time");
-            let wanted = watch.occurrence;
-            return Some(format!(
-                "it matched {seen}, and was to fire at match {wanted}"
-            ));
+            return Some(too_few_matches(matches, watch.occurrence));
         }
         Some(match &watch.activity {
             Activity::Prints(text) if is_triggered(&watch.server, text, nodes, terms, journal) => {

@@ -1,0 +1,54 @@
+//! Explains a pattern that matched no call, by the calls of the run that come nearest to it.
+
+use std::collections::BTreeSet;
+
+use paxosctl_judge::OrderBy;
+use paxosctl_text::sanitize;
+
+use super::CheckBase;
+use crate::fault::{CallPattern, CallSelector, Selector};
+use crate::saved::history::Injection;
+use crate::saved::record::{CallKind, CallLevel, CallOrigin};
+
+const MAX_LISTED: usize = 3;
+
+/// A clause that continues the injection's problem. Empty if its fault has no pattern.
+pub(super) fn hint(base: &CheckBase, injection: &Injection) -> String {
+    seen_calls(base, injection).unwrap_or_default()
+}
+
+fn seen_calls(base: &CheckBase, injection: &Injection) -> Option<String> {
+    let fault = base.fault_of(injection)?;
+    let pattern = match &fault.spec.on {
+        Selector::Calls(CallSelector::Matching(pattern)) => pattern,
+        _ => &fault.awaited_call()?.pattern,
+    };
+    let layout = &base.connectivity.layout;
+    let may_match =
+        |kind: &&CallKind| kind.origin != CallOrigin::Check && kind.level != CallLevel::Connection;
+    let kinds = base.circumstances.calls.as_ref()?.kinds.iter();
+    let seen = kinds.filter(may_match).map(|kind| CallPattern {
+        from: Some(layout.party_of(&kind.caller).to_owned()),
+        to: Some(layout.party_of(&kind.callee).to_owned()),
+        name: Some(kind.name.clone()),
+    });
+    let nearest = nearest(pattern, seen.collect());
+    Some(match nearest.as_slice() {
+        [] => "; the run made no call between two hosts".to_owned(),
+        calls => sanitize(&format!("; the nearest calls were {}", calls.join(", "))),
+    })
+}
+
+/// The calls with the very name come first, then those between the same parties, by the similarity of their names.
+fn nearest(pattern: &CallPattern, seen: BTreeSet<CallPattern>) -> Vec<String> {
+    let mut ranked = Vec::from_iter(seen.into_iter().map(|call| {
+        let parties = [(&pattern.from, &call.from), (&pattern.to, &call.to)];
+        let differs = parties.map(|(wanted, own)| wanted.is_some() && wanted != own);
+        let names = pattern.name.as_deref().zip(call.name.as_deref());
+        let distance = names.map_or(0, |(wanted, own)| strsim::levenshtein(wanted, own));
+        ((distance > 0, differs.contains(&true), distance), call)
+    }));
+    ranked.order_by(|(rank, _)| *rank);
+    let nearest = ranked.iter().take(MAX_LISTED);
+    nearest.map(|(_, call)| call.to_string()).collect()
+}
