@@ -43,6 +43,7 @@ const NOT_RUN: &[&str] = &[
     "run nats/",
     // The tests of `system` run these.
     "run cut-off",
+    "run shop-busy",
     "system check --try",
     // The tests of `maelstrom` run this with their own nodes.
     "maelstrom test",

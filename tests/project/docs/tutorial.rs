@@ -82,7 +82,10 @@ fn application_page_quotes_the_example() {
     let workdir = Workdir::new();
     workdir.run(&["system", "new", "--app"]).expect_code(0);
     let written = |name| fs::read_to_string(workdir.path().join(name)).expect(name);
-    assert_eq!(blocks(APPLICATION_PAGE, "yaml"), [written("shop.yaml")]);
+    assert_eq!(
+        blocks(APPLICATION_PAGE, "yaml"),
+        ["shop.yaml", "shop-busy.yaml"].map(written)
+    );
     for block in blocks(APPLICATION_PAGE, "python") {
         assert!(written("shop.py").contains(&block), "{block}");
     }
@@ -92,15 +95,29 @@ fn application_page_quotes_the_example() {
 fn double_charge_is_found_kept_as_a_test_and_fixed() {
     require(&[Need::AllTests, Need::Hosts, Need::Python]);
     require(&["curl", "psql"].map(Need::Program));
-    let steps: [String; 6] = (blocks(APPLICATION_PAGE, "sh").try_into()).expect("six shell blocks");
-    let [_install, new, check, search, keep, fix] = steps;
+    let steps: [String; 8] =
+        (blocks(APPLICATION_PAGE, "sh").try_into()).expect("eight shell blocks");
+    let [_install, new, check, search, keep, fix, busy, second_fix] = steps;
     let workdir = Workdir::new();
     run_block(&workdir, &new, &[0]);
     run_block(&workdir, &check, &[0]);
     let report = run_block(&workdir, &search, &[1]);
     assert!(report.contains("Finding 1: charged-once"), "{report}");
+    assert!(
+        report.contains(" `INSERT charges` from app to db "),
+        "{report}"
+    );
     run_block(&workdir, &keep, &[0]);
-    run_block(&workdir, "paxosctl run plans --runs 30 --fail-fast", &[1]);
+    run_block(&workdir, "paxosctl run plans", &[1]);
     run_block(&workdir, &fix, &[0]);
+    let report = run_block(&workdir, &busy, &[1]);
+    assert!(report.contains("but not shipped"), "{report}");
+    run_block(&workdir, &second_fix, &[0]);
+
+    // The kept test does not pass once the service no longer makes its call.
+    let rename =
+        "sed -i 's/ charges/ debits/' shop.py shop.yaml charged-once.sh\npaxosctl run plans";
+    let report = run_block(&workdir, rename, &[4]);
+    assert!(report.contains("`INSERT charges`"), "{report}");
     assert_no_processes(&workdir);
 }

@@ -24,7 +24,9 @@ pub const WORKED_EXAMPLE: &[(&str, &str)] =
 const STORE_EXAMPLE: &[(&str, &str)] = own!["store.py" "store.yaml"];
 
 /// A service on PostgreSQL with its scripts, as in docs/application.md.
-const APP_EXAMPLE: &[(&str, &str)] = own!["shop.py" "order.sh" "charged-once.sh" "shop.yaml"];
+const APP_EXAMPLE: &[(&str, &str)] = own![
+    "shop.py" "carrier.py" "order.sh" "charged-once.sh" "shipped.sh" "shop.yaml" "shop-busy.yaml"
+];
 
 fn check_name(name: &str) -> Result<(), Failure> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
