@@ -17,7 +17,7 @@ use paxosctl_engine::saved::result::{Explanation, RunResult, Stack};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_search::explore::summary::Exploration;
 use paxosctl_search::shrink::FailureRate;
-use paxosctl_search::shrink::flaky::SMALL;
+use paxosctl_search::shrink::flaky::{SMALL, cause};
 use paxosctl_text::{count, sanitize};
 
 use super::shrink::{Measured, MinimizeOptions, Reference, SHRUNK_FILE, programs_checksum};
@@ -118,6 +118,10 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         .and_then(|it| it.event_to_require.as_deref())
         .filter(|_| shrunk.system.needs_supervisor());
     let advice = event.map_or_else(String::new, |event| format!("Every failing run had this event before the damage. Uncomment these lines in the plan to require it:\nevents: {{precondition: {}}}\nrequire: [precondition]\n", sanitize(event)));
+    let cause = cause(&shrunk, &result).map_or_else(String::new, |cause| {
+        format!("The cause: {}.\n", sanitize(&cause))
+    });
+    let reliability = cause + &reliability;
     let text = [comment(&reliability), body, test.yaml(), comment(&advice)].concat();
     File::create_new(&path)
         .and_then(|mut file| file.write_all(text.as_bytes()))

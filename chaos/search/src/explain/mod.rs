@@ -18,9 +18,9 @@ use contrast::Groups;
 pub use sample::{FunctionCall, Sample, SavedRun};
 
 use crate::shrink::FailureRate;
-use crate::shrink::flaky::{ClaimGuard, Limits, Runner, run_all};
+use crate::shrink::flaky::{ClaimGuard, Limits, Runner, cause, run_all};
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::saved::result::Explanation;
+use paxosctl_engine::saved::result::{Experiment, Explanation};
 
 /// Runs the experiments. Its runner must add each completed run to `samples`.
 pub struct Experimenter<'a, 'r> {
@@ -36,7 +36,12 @@ impl Experimenter<'_, '_> {
         let bisects = self.limits.is_deterministic && run.plan.stalls.is_none();
         let left = self.limits.time.saturating_sub(self.runner.now());
         let deadline = self.runner.now() + left / if bisects { 3 } else { 2 };
-        let experiments = self.try_variants(original, run.plan, rate, deadline);
+        let mut experiments = Vec::from_iter(cause(run.plan, run.result).map(|cause| Experiment {
+            conclusion: cause,
+            change: "with only that fault".to_owned(),
+            rate: [rate.failed, rate.runs],
+        }));
+        experiments.extend(self.try_variants(original, run.plan, rate, deadline));
         let point_of_no_return = bisects.then(|| self.point_of_no_return(run)).flatten();
         Explanation {
             rate: [rate.failed, rate.runs],

@@ -138,6 +138,7 @@ impl Session<'_> {
             } else {
                 finding.rate = Some([minimized.rate.failed, minimized.rate.runs]);
                 finding.reproduction = Some(minimized.summary);
+                finding.cause = minimized.cause;
             }
             if let Some(name) = minimized.path.as_ref().and_then(|path| path.file_name()) {
                 finding.plan = Some(format!("{run}/{}", name.to_string_lossy()));

@@ -9,7 +9,10 @@ use paxosctl_engine::plan::{self, Plan, Regression, emit};
 use paxosctl_engine::saved::result::{SourceLocation, Stack};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_search::shrink::FailureRate;
-use paxosctl_search::shrink::flaky::{Trace, with_more_firings, with_more_load, without_ordinals};
+use paxosctl_search::shrink::flaky::{
+    SMALL, Trace, sole_call_trigger, with_more_firings, with_more_load, without_call_details,
+    without_ordinals,
+};
 use paxosctl_sim::{code, with_inlined};
 
 use crate::commands::run::deterministic;
@@ -99,7 +102,7 @@ impl Bench<'_> {
             is_unconfirmed: false,
         };
         test = self.general(&test).unwrap_or(test);
-        self.rate(&mut test)?;
+        test = self.first_measurement(test)?;
         if test.rate.runs == 0 {
             return Err(Failure::Cluster(
                 "no run was decided: the machine is too busy, or the system acknowledged nothing"
@@ -121,10 +124,13 @@ impl Bench<'_> {
             self.rate(&mut busier)?;
             test = busier;
         }
+        // A fault at one call can usually be made to fail in every run.
+        let mut may_improve =
+            sole_call_trigger(&test.plan).is_some() && test.rate.failed < test.rate.runs;
         let mut tried = vec![test];
         for step in [Self::more_firings, Self::more_load, Self::simulated] {
             let last = &tried[tried.len() - 1];
-            if last.is_reliable() {
+            if !std::mem::take(&mut may_improve) && last.is_reliable() {
                 break;
             }
             if let Some(mut stronger) = step(self, last) {
@@ -151,6 +157,23 @@ impl Bench<'_> {
             .into_iter()
             .min_by_key(needed)
             .expect("the first test"))
+    }
+
+    /// Measures the test without the times and digests of its calls, or as it is if the bug needs those.
+    fn first_measurement(&mut self, mut test: Test) -> Result<Test, Failure> {
+        let change = "triggers without times or digests of scripts";
+        let general = without_call_details(&test.plan).filter(|_| test.plan.faults.len() <= SMALL);
+        // The faults may now hit other calls first.
+        let general = general.map(|plan| with_more_firings(&plan, &self.trace).unwrap_or(plan));
+        if let Some(mut general) = general.and_then(|plan| test.changed(change, &plan, test.mode)) {
+            self.rate(&mut general)?;
+            if general.is_reliable() {
+                return Ok(general);
+            }
+            note("that is too rare for a test; keeping the times and digests of its triggers");
+        }
+        self.rate(&mut test)?;
+        Ok(test)
     }
 
     /// The test without the ordinals of its failpoints. They also name the functions that were inlined at their sites, since an edit

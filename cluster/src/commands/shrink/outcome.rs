@@ -29,6 +29,8 @@ pub(in crate::commands) struct Minimized {
     pub runs: u32,
     /// `2 faults, fails in 7 of 10 runs`
     pub summary: String,
+    /// What the only fault did, if it hit one kind of call.
+    pub cause: Option<String>,
     /// The full report.
     pub text: String,
 }
@@ -101,6 +103,7 @@ impl<'a> SearchOutcome<'a> {
         };
         Minimized {
             path: None,
+            cause: None,
             rate: self.found.rate,
             violations: BTreeMap::new(),
             runs: self.found.runs,
@@ -176,8 +179,11 @@ impl<'a> SearchOutcome<'a> {
         )
     }
 
-    pub fn summary(&self, original: &Plan, small: &Plan) -> String {
+    pub fn summary(&self, original: &Plan, small: &Plan, cause: Option<&str>) -> String {
         let faults = count(small.faults.len() as u64, "fault");
+        if let Some(cause) = cause {
+            return format!("{faults} ({cause}), {}", self.rate());
+        }
         let summary = match is_smaller(small, original) {
             true => format!("{faults}, {}", self.rate()),
             false => format!("{faults} (nothing was removed), {}", self.rate()),

@@ -206,11 +206,21 @@ pub(in crate::commands) fn minimize_run(
     }
     let (rate, violations) = (outcome.rate(), runner.violations(&small, found.rate.runs));
 
-    let mut small = match runner.inconclusive(&small, CheckId::Traffic) {
-        Some(_) => without_traffic_minimums(small),
-        None => small,
+    let cause = run
+        .as_ref()
+        .and_then(|run| flaky::cause(&small, &run.result));
+    let cause = cause.map(|cause| paxosctl_text::sanitize(&cause).to_string());
+    // The traffic before a call depends on the machine.
+    let mut small = if cause.is_some() || runner.inconclusive(&small, CheckId::Traffic).is_some() {
+        without_traffic_minimums(small)
+    } else {
+        small
     };
     let (mut flags, mut remarks) = (result.world.option().to_owned(), String::new());
+    if let Some(cause) = &cause {
+        progress(&format!("one fault suffices: {cause}"));
+        remarks += &format!("# The cause: {cause}.\n");
+    }
     if let Some(relaxed) = run
         .as_ref()
         .and_then(|it| without_absent_events(&small, &it.result))
@@ -266,9 +276,10 @@ pub(in crate::commands) fn minimize_run(
         rate: found.rate,
         violations,
         runs: found.runs,
-        summary: outcome.summary(&plan, &small) + &substitution,
+        summary: outcome.summary(&plan, &small, cause.as_deref()) + &substitution,
         text: diagnosis + &describe_plan(&plan, &small, &status, &path, &flags) + &outcome.footer(),
         path: Some(path),
+        cause,
     })
 }
 

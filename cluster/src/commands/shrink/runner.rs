@@ -210,12 +210,19 @@ impl<'a> SubprocessRunner<'a> {
     }
 }
 
-/// The trace of a saved run, if it shows the violation. Without a history, the trace knows no leaders.
+/// The trace of a saved run, if it shows the violation. Without a history, the trace knows no leaders and no calls.
 pub(super) fn trace(signature: &Signature, result: &RunResult, dir: &RunDir) -> Option<Trace> {
     let mut trace = signature.trace(result)?;
     for line in history_lines(dir, "leader") {
         if let Line::Leader { at_us, server } = line {
             trace.record_leader(Duration::from_micros(at_us), server);
+        }
+    }
+    for line in history_lines(dir, "end") {
+        if let Line::End { circumstances, .. } = line
+            && let Some(log) = circumstances.calls
+        {
+            trace.record_calls(*log);
         }
     }
     Some(trace)

@@ -31,6 +31,9 @@ pub struct Finding {
     pub rate: Option<[u32; 2]>,
     /// The outcome of minimization: `2 faults, fails in 7 of 10 runs`.
     pub reproduction: Option<String>,
+    /// What the only fault of the minimized plan did, if it hit one kind of call.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
     /// Present in a search with `--sim`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) simulation: Option<Confirmation>,
@@ -101,6 +104,9 @@ impl Finding {
 
     /// The check, the damage and the circumstances on one line.
     pub fn headline(&self) -> String {
+        if let Some(cause) = &self.cause {
+            return format!("{}: {}, after {cause}", self.check, self.summary);
+        }
         let kinds = self.kinds.join(" or ");
         let circumstances = match self.origin {
             Origin::NoFaults => ", without any fault".to_owned(),

@@ -12,7 +12,7 @@ use paxosctl_faults::link::LinkFault;
 use super::trace::{Firing, Trace};
 use super::{Runner, Trial};
 use paxosctl_engine::fault::step::STEP;
-use paxosctl_engine::fault::{FaultEffect, NodeSelector, Pick, RoleSelector};
+use paxosctl_engine::fault::{FaultEffect, NodeSelector, Pick, RoleSelector, Selector};
 use paxosctl_engine::plan::unsafe_action;
 use paxosctl_engine::plan::{Fault, Plan};
 use paxosctl_engine::schedule::{
@@ -204,6 +204,9 @@ fn faulty_servers(
     number: u32,
 ) -> Vec<String> {
     let (spec, servers) = (&fault.spec, plan.servers());
+    if matches!(spec.on, Selector::Calls(_)) {
+        return Vec::new();
+    }
     let FaultEffect::Links(effect) = spec.effect() else {
         // `s1/side` is a process of s1.
         let nodes = firing.resolved.iter().filter_map(|it| it.split('/').next());

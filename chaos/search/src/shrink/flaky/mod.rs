@@ -12,6 +12,7 @@
 //! A plan was selected for having failed, so its counts overstate its rate. The reported rate comes from fresh runs,
 //! each with another seed. In a simulation, the search minimizes one execution, and needs no estimates.
 
+mod calls;
 mod candidates;
 mod claim;
 mod failovers;
@@ -29,6 +30,7 @@ mod trace;
 
 use std::time::Duration;
 
+pub use calls::{cause, sole_call_trigger};
 pub use candidates::SMALL;
 pub use claim::ClaimGuard;
 pub(crate) use milder::Crash;
@@ -36,7 +38,7 @@ pub use paxosctl_engine::check::presuppositions::fault_dependency;
 pub use reliable::reduce_reliable;
 pub(crate) use rewrite::{whole_millis, with_faults};
 pub use signature::Signature;
-pub use strengthen::{with_more_firings, with_more_load, without_ordinals};
+pub use strengthen::{with_more_firings, with_more_load, without_call_details, without_ordinals};
 pub use trace::Trace;
 
 use super::{FailureRate, StopReason};

@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::{Limits, Minimization, Runner, Trial, reseeded, run_all};
+use super::{Limits, Minimization, Runner, Trial, reseeded, run_all, sole_call_trigger};
 use crate::shrink::{Budget, FailureRate, StopReason, shrink};
 use paxosctl_engine::check::presuppositions::{fault_dependency, presupposes_traffic};
 use paxosctl_engine::plan::Plan;
@@ -15,7 +15,7 @@ use paxosctl_engine::plan::Plan;
 const MEASURING_SHARE: u32 = 4;
 
 /// Reduces a minimal plan that is simulated or failed in all its fresh runs, within what is left of `limits`. Any other result is
-/// returned as it is.
+/// returned as it is. So is a fault at one call: its plan is short, and with less traffic a slower machine might not make the call.
 pub fn reduce_reliable(
     mut found: Minimization,
     limits: &Limits,
@@ -24,6 +24,7 @@ pub fn reduce_reliable(
 ) -> Minimization {
     let FailureRate { failed, runs } = found.rate;
     let is_reliable = found.ending == StopReason::Minimal
+        && found.plan.as_ref().and_then(sole_call_trigger).is_none()
         && runs > 0
         && (failed == runs || limits.is_deterministic);
     let Some(plan) = found

@@ -1,5 +1,6 @@
 //! Chooses which plan to run next, and which to keep.
 
+mod bisection;
 mod measurement;
 
 use std::collections::BTreeMap;
@@ -186,9 +187,11 @@ pub(super) fn run(
         is_smaller: true,
         extra_seeds: 0,
     });
+    if let Some(found) = search.isolate_call(&original, trace) {
+        return found;
+    }
     let ending = search.search();
-    search.runner.cancel();
-    search.running.clear();
+    search.cancel();
     search.finish(ending)
 }
 
@@ -416,6 +419,11 @@ impl Search<'_> {
         self.running
             .insert(id, (entry, plan.seed, self.runner.now()));
         self.runner.start(id, &plan);
+    }
+
+    fn cancel(&mut self) {
+        self.runner.cancel();
+        self.running.clear();
     }
 
     fn record(&mut self, id: usize, trial: Trial) {

@@ -4,12 +4,16 @@ use super::repeat::{is_repeatable, recovery_gap, repeated, with_traffic_until};
 use super::rewrite::as_happened;
 use super::trace::Trace;
 use paxosctl_engine::check::presuppositions::{fault_dependency, presupposes_traffic};
-use paxosctl_engine::plan::{Activity, Failpoint, Plan, TrafficAction, TriggerEvent};
+use paxosctl_engine::plan::{
+    Activity, Arming, Failpoint, Fault, Plan, TrafficAction, TriggerEvent,
+};
 
 /// The growth of the firings and the traffic in one step.
 const FACTOR: u32 = 3;
 /// A failpoint that stands for several places fires at a hit with at most this probability, so that each place gets its turn.
 const MAX_PROBABILITY: f64 = 0.1;
+/// The name of a call that runs a Redis script ends with this text and the script's digest.
+const SCRIPT_COMMAND: &str = "EVAL ";
 
 /// The plan without the ordinals that an edit changes: those of sites, and those that `generalize` removes from the names of functions.
 /// That also gets the id of the fault, if its site has a number. `None` if the plan has no ordinals.
@@ -49,6 +53,33 @@ pub fn without_ordinals(
     (general.faults != plan.faults).then_some(general)
 }
 
+/// The plan without the times of its triggers, and without the digests of Redis scripts, which an edit changes. Each fault is armed
+/// by the one before it instead. `None` if it has neither, or if a fault does not wait for a call.
+pub fn without_call_details(plan: &Plan) -> Option<Plan> {
+    let mut general = plan.clone();
+    let mut previous: Option<String> = None;
+    for fault in &mut general.faults {
+        let trigger = fault.when.as_mut()?;
+        let TriggerEvent::Match(wanted) = &mut trigger.event else {
+            return None;
+        };
+        let Activity::Call(call) = &mut wanted.activity else {
+            return None;
+        };
+        if let Some(name) = &mut call.pattern.name
+            && let Some((context, _)) = name.split_once(SCRIPT_COMMAND)
+        {
+            *name = format!("{context}{SCRIPT_COMMAND}*");
+        }
+        if matches!(trigger.from, Some(Arming::Time(_))) {
+            trigger.from = previous.map(Arming::Fault);
+        }
+        trigger.until = None;
+        previous = Some(fault.id.clone());
+    }
+    (general.faults != plan.faults).then_some(general)
+}
+
 /// The plan with longer traffic, throughout which its faults repeat. `None` if a correct system might not survive that. `trace` is that
 /// of one of its failing runs.
 pub fn with_more_firings(plan: &Plan, trace: &Trace) -> Option<Plan> {
@@ -57,7 +88,9 @@ pub fn with_more_firings(plan: &Plan, trace: &Trace) -> Option<Plan> {
     }
     let end = plan.traffic_end() * FACTOR;
     let mut longer = with_traffic_until(plan, end);
-    if plan.faults.iter().all(|fault| fault.times > 1) {
+    // A trigger on a call is armed again after each firing, and needs no times for that.
+    let repeats = |fault: &Fault| fault.times > 1 || fault.awaited_call().is_some();
+    if plan.faults.iter().all(repeats) {
         for fault in &mut longer.faults {
             fault.times *= FACTOR;
             fault.when.iter_mut().for_each(|when| when.until = None);

@@ -1,5 +1,6 @@
 //! Tests the search against a seeded model of a replicated system with a flaky bug, in virtual time.
 
+mod calls;
 mod usable_plans;
 
 use std::collections::BTreeMap;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use paxosctl_engine::check::spec::{CheckSpec, Subject, Tag};
+use paxosctl_engine::saved::record::{CallKind, CallLog, HeldCall};
 use paxosctl_engine::saved::result::{CheckId, Outcome, RunResult, Violation};
 
 /// The course of a failing run.
@@ -20,6 +21,8 @@ pub struct Trace {
     pub(super) first_wrong: Option<Duration>,
     /// The changes of the known leader, in time order.
     pub(super) leaders: Vec<(Duration, Option<String>)>,
+    /// The kinds of call that were observed, each with its number.
+    pub(super) calls: Vec<(CallKind, u32)>,
     /// The violated check.
     pub(super) check: String,
     /// Whether the violated check is one of the plan's own expectations.
@@ -35,6 +38,8 @@ pub(super) struct Firing {
     pub at: Duration,
     /// The nodes or links.
     pub resolved: Vec<String>,
+    /// The call that triggered it.
+    pub call: Option<HeldCall>,
     pub took_effect: bool,
     pub healed: Option<Duration>,
     /// The time from the heal until its servers were ready.
@@ -53,6 +58,7 @@ impl Trace {
             fault: row.fault.clone(),
             at: time(row.fired_at_us),
             resolved: row.resolved.clone(),
+            call: row.call.clone(),
             took_effect: row.bit,
             healed: row.healed_at_us.map(time),
             ready: time(row.ready_us.unwrap_or_default()),
@@ -76,6 +82,7 @@ impl Trace {
             // A stall or a latency is reported at its start.
             complete: complete.min().filter(|_| !is_expectation).map(time),
             leaders: Vec::new(),
+            calls: Vec::new(),
             check: check.to_owned(),
             is_expectation,
             has_idle_fault: (result.check(CheckId::FaultsBit))
@@ -86,6 +93,16 @@ impl Trace {
     /// Adds a change of the known leader, from the run's history. Changes must come in time order.
     pub fn record_leader(&mut self, at: Duration, server: Option<String>) {
         self.leaders.push((at, server));
+    }
+
+    /// Adds the calls from the run's history.
+    pub fn record_calls(&mut self, log: CallLog) {
+        self.calls = log.kinds.into_iter().map(|kind| (kind, 0)).collect();
+        for batch in log.batches {
+            if let Some((_, count)) = self.calls.get_mut(batch.kind as usize) {
+                *count += batch.count;
+            }
+        }
     }
 
     pub(super) fn leader_at(&self, at: Duration) -> Option<&str> {

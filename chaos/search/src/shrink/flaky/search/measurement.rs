@@ -35,13 +35,13 @@ impl Search<'_> {
         let mut rate = FailureRate { failed: 0, runs: 0 };
         if ending != StopReason::Stopped {
             (self.progress)("measuring the failure rate on fresh runs");
-            rate = self.measure(&plan);
+            rate = self.measure(&plan, FRESH_RUNS);
         }
         if let Some(index) = self.fallback(best, rate)
             && let Some(other) = self.parsed(index)
         {
             (self.progress)("that plan rarely fails; measuring an earlier one");
-            let other_rate = self.measure(&other);
+            let other_rate = self.measure(&other, FRESH_RUNS);
             // A simulated plan fails at least with its own seed, so it yields only to a clearly better one.
             if !self.entries[best].is_certain
                 || (other_rate.failed > 1 && share(other_rate) > 2.0 * share(rate))
@@ -90,14 +90,14 @@ impl Search<'_> {
 
     /// Counts failures in runs with other seeds. A run that has started is awaited beyond the time limit: failing runs take longer,
     /// so leaving the last runs out would bias the rate.
-    fn measure(&mut self, plan: &Plan) -> FailureRate {
+    pub(super) fn measure(&mut self, plan: &Plan, runs: u32) -> FailureRate {
         let mut rate = FailureRate { failed: 0, runs: 0 };
         let (mut started, mut open) = (0, 0);
         // One round of runs always takes place.
         let least = self.limits.jobs as u32;
         loop {
             while open < self.limits.jobs
-                && started < FRESH_RUNS
+                && started < runs
                 && (started < least || self.runner.now() < self.time)
             {
                 self.runner
