@@ -4,8 +4,10 @@ use paxosctl_judge::OrderBy;
 use rand::RngExt;
 
 use super::Explorer;
+use super::disruption::CALL_KINDS;
 use super::summary::KindStatus;
 use paxosctl_engine::fault::power_off::POWER_OFF;
+use paxosctl_engine::fault::respond::RESPOND;
 use paxosctl_engine::fault::{FaultKind, HealPolicy, SearchProfile, SelectorKind};
 use paxosctl_engine::system::System;
 
@@ -147,6 +149,14 @@ impl Explorer {
             };
             self.report.kind_mut(kind.name).status = status;
             self.profile.kinds.extend(is_claimed.then_some(kind));
+        }
+        if self.profile.subject.is_observable() {
+            let claimed = CALL_KINDS
+                .into_iter()
+                .filter(|kind| is_claimed(&base.system, kind));
+            self.profile.call_kinds = claimed.collect();
+            // Only a user who cares about calls names this kind.
+            self.profile.subject.base.requests_calls |= self.profile.call_kinds.contains(&RESPOND);
         }
     }
 }

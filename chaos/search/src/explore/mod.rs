@@ -6,8 +6,8 @@
 //! |---|---|
 //! | `candidate` | the typed input of a run |
 //! | `profile` | what calibration has measured and admitted. Whatever fails there is left out, so that it hides nothing else |
-//! | `corpus` | the events that runs have shown, their causes, and the ledger of the faults that have met them |
-//! | `generate`, `proposals` | the sources of candidates: strategies that combine faults, sweeps over events, and the runs that obligations ask for |
+//! | `corpus` | the events and calls that runs have shown, their causes, and the ledger of the faults that have met them |
+//! | `generate`, `proposals` | the sources of candidates: strategies that combine faults, sweeps over calls and events, and the runs that obligations ask for |
 //! | `queue`, `scheduler` | the trials that wait, and the choice of the next run |
 //! | `review` | draws coverage, findings and repetitions from a finished run |
 //! | `summary` | the result, its obligations and its verdict |
@@ -17,6 +17,7 @@
 
 mod candidate;
 mod corpus;
+mod disruption;
 mod durations;
 mod failover;
 mod generate;
@@ -57,6 +58,7 @@ use summary::{Exploration, Origin};
 pub(crate) use corpus::event::mentions_protocol;
 pub use corpus::ledger::Ledger;
 pub use corpus::vocabulary::{FileOperationCount, Vocabulary, observe};
+pub(crate) use disruption::Disruption;
 pub use failover::measure_failover;
 pub use kinds::Facility;
 pub use review::Recorded;
@@ -74,8 +76,9 @@ enum Source {
     /// The generator, with the smallest cluster.
     Smallest,
     Survey,
-    /// This turn of the strategies that break calls.
-    Calls(usize),
+    /// This turn of the strategies that break the links between roles.
+    Outages(usize),
+    Calls,
     Events,
     Failpoints,
 }
@@ -204,7 +207,8 @@ impl Explorer {
         };
         let swept = |source| match source {
             Source::Survey => profile.survey(name.clone(), &sweep_limits),
-            Source::Calls(turn) => profile.broken_calls(name.clone(), turn, &limits),
+            Source::Outages(turn) => self.outage(name.clone(), turn, &limits),
+            Source::Calls => self.call_sweep(name.clone(), &sweep_limits),
             Source::Events => self.sweep(name.clone(), false, &sweep_limits),
             Source::Failpoints => self.sweep(name.clone(), true, &sweep_limits),
             Source::Smallest => generate(Request {
@@ -215,10 +219,14 @@ impl Explorer {
         };
         let proposed = || self.proposal(number).and_then(generate).filter(fits);
         match preferred {
-            Source::Survey | Source::Calls(_) => swept(preferred).filter(fits).or_else(proposed),
+            Source::Survey | Source::Outages(_) | Source::Calls => {
+                swept(preferred).filter(fits).or_else(proposed)
+            }
             _ => proposed().or_else(|| swept(preferred).filter(fits)),
         }
         .or_else(|| generate(Request::default()))
+        // A single server that claims only `network` leaves the generator no kind.
+        .or_else(|| swept(Source::Calls))
     }
 
     pub fn subject(&self) -> &Subject {

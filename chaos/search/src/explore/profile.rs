@@ -20,6 +20,8 @@ pub(super) struct Profile {
     seed: u64,
     /// The fault kinds that the search combines.
     pub kinds: BTreeSet<&'static FaultKind>,
+    /// The claimed kinds that only sweeps of calls inject.
+    pub call_kinds: BTreeSet<&'static FaultKind>,
     /// The workloads and cluster sizes that passed without faults. The first of each is the default.
     pub workloads: Vec<Model>,
     pub sizes: Vec<u16>,
@@ -39,6 +41,7 @@ impl Profile {
     pub fn new(subject: Subject, seed: u64, failover: Option<Duration>) -> Profile {
         Profile {
             kinds: BTreeSet::new(),
+            call_kinds: BTreeSet::new(),
             workloads: subject.workloads[..1].to_vec(),
             sizes: subject.sizes[..1].to_vec(),
             modes: Vec::new(),

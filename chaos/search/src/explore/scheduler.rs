@@ -1,14 +1,18 @@
 //! Chooses the next run. Of a trial, the scheduler knows its rank, its cost and whether it needs the machine to itself.
 //!
+//! If the baseline has shown calls, the *opening* sweeps them before the rest of the calibration.
+//!
 //! Calibration has a share of the *job time*, which is the summed duration of all runs, as far as it can be foreseen. The sources of the
 //! search have shares of the measured CPU time. A run that only waits for its system to recover holds up nothing.
 
+use std::iter::Peekable;
+use std::ops::Range;
 use std::task::Poll;
 use std::time::Duration;
 
 use super::corpus::Progress;
-use super::generate::calls::STRATEGIES;
 use super::generate::fresh::Limits;
+use super::generate::outages::STRATEGIES;
 use super::kinds::profile;
 use super::modes::Mode;
 use super::profile::Profile;
@@ -39,8 +43,13 @@ const LATE_RUNS: u32 = 12;
 const LATE_RESERVE: u32 = 8;
 /// The runs of the search that precede the unclaimed kinds, on which no verdict depends.
 const RUNS_BEFORE_UNCLAIMED: u32 = 8;
-/// After a first turn each, the strategies that break calls get one in this many runs: with load commands, and with clients.
-const CALLS_ONE_IN: [usize; 2] = [3, 10];
+/// After a first turn each, the outages between roles get one in this many runs: with load commands, and with clients.
+const OUTAGES_ONE_IN: [usize; 2] = [3, 10];
+/// The opening ends within one part in this many of the time. It has one outage after this many sweeps.
+const OPENING_ONE_IN: u32 = 2;
+const SWEEPS_PER_OUTAGE: usize = 2;
+/// After the opening, the sweeps of calls get one in this many runs: while pairs are due, and afterwards.
+const CALLS_ONE_IN: [usize; 2] = [2, 6];
 /// The search ends after this many plans in a row that are too long for the remaining time.
 const MAX_UNFITTING: usize = 20;
 
@@ -77,11 +86,16 @@ pub struct Scheduler {
     running: Vec<Running>,
     costs: Costs,
     has_surveyed: bool,
-    /// The runs of the search that have started, and the turns among them of the strategies that break calls.
+    /// The runs of the search that have started, without the opening's sweeps, and the outages between roles among them.
     searched: usize,
-    call_turns: usize,
+    outage_turns: usize,
+    /// The sweeps of the opening, and the value of `searched` at the last sweep of calls.
+    opening_sweeps: usize,
+    last_call_sweep: usize,
+    /// The time for which the opening delayed the measurement of the failover time.
+    opening_time: Option<Range<Duration>>,
     /// The numbers of the search's remaining plans; `None` once it has ended.
-    numbers: Option<Box<dyn Iterator<Item = u64>>>,
+    numbers: Option<Peekable<Box<dyn Iterator<Item = u64>>>>,
 }
 
 /// Says whether a run of some duration may still start.
@@ -95,6 +109,7 @@ impl Scheduler {
         numbers: impl Iterator<Item = u64> + 'static,
     ) -> Scheduler {
         explorer.queue.add(Rank::Urgent, [explorer.baseline()]);
+        let numbers: Box<dyn Iterator<Item = u64>> = Box::new(numbers);
         Scheduler {
             limit,
             stage: Stage::Measuring(0),
@@ -104,8 +119,11 @@ impl Scheduler {
             costs: Costs::default(),
             has_surveyed: !explorer.profile.subject.is_observable(),
             searched: 0,
-            call_turns: 0,
-            numbers: Some(Box::new(numbers)),
+            outage_turns: 0,
+            opening_sweeps: 0,
+            last_call_sweep: 0,
+            opening_time: None,
+            numbers: Some(numbers.peekable()),
         }
     }
 
@@ -214,9 +232,18 @@ impl Scheduler {
             let is_baseline = |run: &Running| run.trial.purpose == Purpose::Baseline;
             let awaits_baseline =
                 elapsed < self.limit / CALIBRATION_ONE_IN && self.running.iter().any(is_baseline);
-            if awaits_baseline || self.active().count() > 0 {
+            if awaits_baseline || self.active().any(|run| !run.trial.is_search()) {
                 return None;
             }
+            if attempt == 0 {
+                if let Some(trial) = self.opening(explorer, elapsed, admits) {
+                    self.opening_time.get_or_insert(elapsed..elapsed);
+                    return Some((None, trial));
+                }
+                (self.opening_time.iter_mut()).for_each(|time| time.end = elapsed);
+            }
+            let delay = self.opening_time.as_ref().map(|time| time.end - time.start);
+            let elapsed = elapsed - delay.unwrap_or_default();
             if attempt < FAILOVER_ATTEMPTS {
                 let time_left = |one_in: u32| (self.limit / one_in).saturating_sub(elapsed);
                 // An attempt has two runs.
@@ -256,8 +283,12 @@ impl Scheduler {
         self.job_time = spent
             .saturating_add(left)
             .min(self.limit.saturating_mul(jobs.max(self.jobs) as u32));
+        if let Some(trial) = self.opening(explorer, elapsed, admits) {
+            return Some((None, trial));
+        }
         // These runs repeat an application's bug far more often than one that meets it by chance, and so minimize better.
-        if self.call_turns < STRATEGIES.len()
+        if self.outage_turns < STRATEGIES.len()
+            && !explorer.corpus.has_calls()
             && explorer.profile.has_load_commands()
             && explorer.profile.parties().is_some()
             && let Some(trial) = self.search(explorer, false, admits)
@@ -269,6 +300,39 @@ impl Scheduler {
         }
         self.after_calibration(explorer, elapsed, admits)
             .map(|trial| (None, trial))
+    }
+
+    /// The next run of the opening: a sweep of the due pairs of calls, or the first turn of an outage between roles.
+    fn opening(&mut self, explorer: &Explorer, elapsed: Duration, admits: Admits) -> Option<Trial> {
+        let is_first = self.opening_sweeps == 0;
+        let left = (self.limit / OPENING_ONE_IN).saturating_sub(elapsed);
+        if !explorer.corpus.has_calls() || (left.is_zero() && !is_first) {
+            return None;
+        }
+        let name = format!("run-{}", self.numbers.as_mut()?.peek()?);
+        let fits = |trial: &Trial| {
+            let time = explorer.expected_duration(trial);
+            admits(time) && (is_first || time <= left)
+        };
+        let limits = Limits::default();
+        let is_due = is_first || explorer.has_due_calls();
+        let sweep = is_due.then(|| explorer.call_sweep(name.clone(), &limits));
+        let sweep = sweep.flatten().filter(fits);
+        let outage = (self.outage_turns..STRATEGIES.len())
+            .find_map(|turn| Some((turn, explorer.outage(name.clone(), turn, &limits)?)));
+        let trial = if let Some((turn, outage)) = outage
+            && explorer.profile.has_load_commands()
+            && (sweep.is_none() || self.outage_turns < self.opening_sweeps / SWEEPS_PER_OUTAGE)
+            && fits(&outage)
+        {
+            (self.outage_turns, self.searched) = (turn + 1, self.searched + 1);
+            outage
+        } else {
+            self.opening_sweeps += usize::from(sweep.is_some());
+            sweep?
+        };
+        self.numbers.as_mut()?.next();
+        Some(trial)
     }
 
     /// Ranks the trials of the calibration by their cost.
@@ -423,11 +487,16 @@ impl Scheduler {
                 .collect(),
         };
         let failpoint_share = FAILPOINT_SHARES[usize::from(!explorer.corpus.has_functions())];
-        let calls_one_in = CALLS_ONE_IN[usize::from(!explorer.profile.has_load_commands())];
+        let outages_one_in = OUTAGES_ONE_IN[usize::from(!explorer.profile.has_load_commands())];
         let due_turns =
-            STRATEGIES.len() + self.searched.saturating_sub(STRATEGIES.len()) / calls_one_in;
-        let source = if self.call_turns < due_turns && explorer.profile.parties().is_some() {
-            Source::Calls(self.call_turns)
+            STRATEGIES.len() + self.searched.saturating_sub(STRATEGIES.len()) / outages_one_in;
+        let calls_one_in = CALLS_ONE_IN[usize::from(!explorer.has_due_calls())];
+        let source = if self.outage_turns < due_turns && explorer.profile.parties().is_some() {
+            Source::Outages(self.outage_turns)
+        } else if explorer.corpus.has_calls()
+            && self.searched + 1 >= self.last_call_sweep + calls_one_in
+        {
+            Source::Calls
         } else if !self.has_surveyed {
             Source::Survey
         } else if explorer.profile.allows_failpoints()
@@ -452,7 +521,10 @@ impl Scheduler {
             .find(fits)?;
         self.numbers = Some(numbers);
         self.searched += 1;
-        self.call_turns += usize::from(matches!(source, Source::Calls(_)));
+        self.outage_turns += usize::from(matches!(source, Source::Outages(_)));
+        if matches!(source, Source::Calls) {
+            self.last_call_sweep = self.searched;
+        }
         self.has_surveyed |= matches!(source, Source::Survey);
         Some(trial)
     }
@@ -473,6 +545,8 @@ impl Costs {
         match trial.candidate.aims().next() {
             _ if trial.candidate.is_saturating => self.saturated += cost,
             Some((_, aim)) if aim.event.is_failpoint() => self.failpoints += cost,
+            // The sweeps of calls have a share of the runs instead.
+            Some((_, aim)) if aim.disruption.is_some() => {}
             Some(_) => self.swept += cost,
             None => self.fresh += cost,
         }

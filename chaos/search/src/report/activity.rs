@@ -55,6 +55,7 @@ impl Exploration {
     pub(super) fn activity_lines(&self) -> Vec<(&'static str, String)> {
         let (activity, mut lines) = (&self.activity, Vec::new());
         if self.verdict() != Verdict::Pass {
+            lines.extend(self.call_depth().map(|depth| ("calls", depth)));
             lines.extend(self.depth().map(|depth| ("depth", depth)));
         }
         if activity.is_empty() {

@@ -11,7 +11,7 @@ use paxosctl_engine::report::table::Tone;
 use paxosctl_engine::report::text::{count, sanitize};
 use paxosctl_engine::saved::result::Verdict;
 
-/// Events and packages that are listed, except on the page.
+/// Events and packages that are listed, except on the page, and the calls of a brief report.
 const MAX_ROWS: usize = 12;
 
 impl Exploration {
@@ -66,6 +66,10 @@ impl Exploration {
             };
             for table in self.tables(max_rows).into_iter().filter(|_| !is_brief) {
                 body.table(table, false);
+            }
+            if !self.calls.is_empty() {
+                let limit = if is_brief { MAX_ROWS } else { usize::MAX };
+                body.table(self.call_table(limit), false);
             }
         }
         if is_terse {
@@ -137,7 +141,7 @@ impl Exploration {
     /// The lines below the verdict: its reasons, or the depth of a pass.
     fn verdict_lines(&self) -> Vec<String> {
         match self.verdict() {
-            Verdict::Pass => Vec::from_iter(self.depth()),
+            Verdict::Pass => Vec::from_iter(self.call_depth().into_iter().chain(self.depth())),
             _ => self.reasons(),
         }
     }

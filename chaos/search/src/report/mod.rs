@@ -1,6 +1,7 @@
 //! The reports of `paxosctl explore`.
 
 mod activity;
+mod calls;
 mod coverage;
 mod document;
 mod finding;

@@ -119,6 +119,7 @@ impl Job {
                 observe(
                     &self.dir.join("nodes"),
                     &file_operations(&self.dir),
+                    &self.trial,
                     &self.plan,
                     result,
                 )

@@ -7,10 +7,10 @@ use std::time::Duration;
 use crate::explore::corpus::event::{CommandEdge, Event};
 use crate::explore::corpus::ledger::Aim;
 use paxosctl_engine::fault::search::millis;
-use paxosctl_engine::fault::{FaultSpec, NodeSelector};
+use paxosctl_engine::fault::{CallPattern, CallStage, FaultSpec, NodeSelector};
 use paxosctl_engine::plan::{
-    Activity, Arming, CommandEvent, Fault, FileActivity, Match, Trigger, TriggerEvent,
-    WatchedServer,
+    Activity, Arming, CallActivity, CommandEvent, Fault, FileActivity, Match, Trigger,
+    TriggerEvent, WatchedServer,
 };
 
 #[derive(Debug, Clone, PartialEq)]
@@ -51,6 +51,8 @@ pub(in crate::explore) enum Cause {
     LeaderChanges(u32),
     /// An event on a server.
     Event(Event, WatchedServer),
+    /// A message of a matching call.
+    Call(CallStage, CallPattern),
 }
 
 /// The servers of a selector as a trigger watches them; `None` if no trigger can.
@@ -62,7 +64,7 @@ pub(in crate::explore) fn watchable(nodes: &NodeSelector) -> Option<WatchedServe
 }
 
 /// The id in a plan of the fault with this number.
-fn fault_id(number: usize) -> String {
+pub(super) fn fault_id(number: usize) -> String {
     format!("f{number}")
 }
 
@@ -94,6 +96,14 @@ impl When {
     }
 
     fn to_trigger(&self) -> Trigger {
+        let matching = |server, activity| {
+            TriggerEvent::Match(Match {
+                server,
+                activity,
+                nth: self.nth.into(),
+                probability: 1.0,
+            })
+        };
         let event = match &self.cause {
             Cause::Recovery(id) => TriggerEvent::After(fault_id(*id)),
             Cause::LeaderChanges(count) => TriggerEvent::LeaderChanged((*count).into()),
@@ -105,12 +115,14 @@ impl When {
                 name: name.clone(),
                 has_ended: *edge == CommandEdge::Ends,
             }),
-            Cause::Event(event, server) => TriggerEvent::Match(Match {
-                server: *server,
-                activity: self.activity(event),
-                nth: self.nth.into(),
-                probability: 1.0,
-            }),
+            Cause::Event(event, server) => matching(*server, self.activity(event)),
+            Cause::Call(stage, pattern) => {
+                let (stage, pattern) = (*stage, pattern.clone());
+                matching(
+                    WatchedServer::Any,
+                    Activity::Call(CallActivity { stage, pattern }),
+                )
+            }
         };
         Trigger {
             event,

@@ -107,6 +107,15 @@ impl Candidate {
         faults.filter_map(|(position, fault)| Some((position, fault.aim.as_ref()?)))
     }
 
+    /// The pair that the plan's fault with this id tries.
+    pub fn aim_of(&self, id: &str) -> Option<&Aim> {
+        let mut faults = self.faults.iter();
+        faults
+            .find(|own| fault::fault_id(own.id) == id)?
+            .aim
+            .as_ref()
+    }
+
     /// An estimate of the run's work, in operations.
     pub fn effort(&self) -> f64 {
         let rate: f64 = self.loads.iter().map(|it| it.rate).sum();

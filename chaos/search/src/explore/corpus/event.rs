@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::calls::Call;
 use crate::explore::candidate::fault::{Cause, When};
 use paxosctl_engine::fault::kill::KILL;
 use paxosctl_engine::fault::pause::PAUSE;
@@ -32,6 +33,8 @@ pub(in crate::explore) enum Event {
     Action(String),
     /// The start or the end of the command with this name.
     Command(CommandEdge, String),
+    /// It forms pairs with disruptions instead of fault kinds.
+    Call(Call),
 }
 
 /// The order of the variants is that of a ledger's events, on which the plans of a seed depend.
@@ -52,6 +55,13 @@ impl Event {
         match self {
             Event::File(_, files) => files.parse::<FilePattern>().is_ok(),
             _ => true,
+        }
+    }
+
+    pub fn call(&self) -> Option<&Call> {
+        match self {
+            Event::Call(call) => Some(call),
+            _ => None,
         }
     }
 
@@ -101,6 +111,7 @@ impl Event {
         match self {
             Event::File(..) => profile.at_events.file,
             Event::Failpoint(_) => profile.at_events.failpoint,
+            Event::Call(_) => 0,
             _ => profile.at_events.other,
         }
     }
@@ -124,6 +135,7 @@ impl fmt::Display for Event {
             Event::LeaderChange => f.write_str("becomes the leader"),
             Event::Ready => f.write_str("becomes ready again"),
             Event::Action(name) => write!(f, "runs `{name}`"),
+            Event::Call(call) => write!(f, "calls {call}"),
         }
     }
 }

@@ -10,6 +10,7 @@ use super::event::{Event, KINDS_AT_FUNCTIONS};
 use super::failing::FailingPlan;
 use super::places::Usage;
 use super::stimulus::Stimulus;
+use crate::explore::disruption::Disruption;
 use crate::explore::kinds::is_destructive;
 use crate::explore::summary::pairs::PairCounts;
 use crate::explore::summary::{Exploration, KindStatus};
@@ -36,7 +37,7 @@ pub struct Ledger {
     turn: u64,
     /// For each fault kind, the sweeps that it has had at other events, and at failpoints.
     pub(in crate::explore) sweeps: BTreeMap<String, [u32; 2]>,
-    /// The pairs that the latest search tried for the first time.
+    /// The pairs that the latest search tried for the first time, without those of calls.
     gained: u64,
     #[serde(with = "as_list")]
     pub(in crate::explore) events: BTreeMap<Event, Entry>,
@@ -58,8 +59,11 @@ pub(in crate::explore) struct Entry {
     pub workloads: BTreeSet<String>,
     /// The best first.
     pub stimuli: Vec<Stimulus>,
-    /// By fault kind. A pair that no run has aimed at has no entry.
+    /// By fault kind, or for a call by disruption. A pair that no run has aimed at has no entry.
     pub pairs: BTreeMap<String, Pair>,
+    /// For a call, the disruptions with which it forms pairs.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub disruptions: BTreeSet<Disruption>,
     /// Present for a function.
     #[serde(skip_serializing_if = "Usage::is_unknown")]
     pub usage: Usage,
@@ -87,8 +91,17 @@ pub(in crate::explore) struct Pair {
 pub(in crate::explore) struct Aim {
     pub event: Event,
     pub kind: &'static FaultKind,
+    /// Present at a call.
+    pub disruption: Option<Disruption>,
     /// The stimulus that is to cause the event.
     pub stimulus: Stimulus,
+}
+
+impl Aim {
+    /// The key of its pair in its event's entry.
+    pub fn fault_name(&self) -> &'static str {
+        (self.disruption).map_or(self.kind.name, |disruption| disruption.spec().name)
+    }
 }
 
 /// The result of an [`Aim`].
@@ -202,11 +215,11 @@ impl Ledger {
             let Some(entry) = self.events.get_mut(&aim.event) else {
                 continue;
             };
-            let pair = entry.pairs.entry(aim.kind.name.to_owned()).or_default();
+            let pair = entry.pairs.entry(aim.fault_name().to_owned()).or_default();
             let is_effective = *outcome == AimOutcome::Effective;
             // All actions share a pair, and each try has only a short time, so a miss says little about it.
             let is_conclusive = *aim.kind != STEP;
-            self.gained += u64::from(is_effective && pair.firings == 0);
+            self.gained += u64::from(is_effective && pair.firings == 0 && aim.disruption.is_none());
             *pair = Pair {
                 turn: self.turn,
                 firings: pair.firings + u32::from(is_effective),
@@ -271,6 +284,7 @@ impl Ledger {
             (entry.runs, entry.interest) =
                 (entry.runs.max(more.runs), entry.interest.max(more.interest));
             entry.workloads.extend(more.workloads);
+            entry.disruptions.extend(more.disruptions);
             entry.usage.merge(more.usage);
             more.stimuli
                 .into_iter()
@@ -324,6 +338,7 @@ impl Ledger {
             }
         }
         counts.new = self.gained.min(counts.tried);
+        report.calls = self.call_coverage();
         report.pairs = (counts.known > 0).then_some(counts);
     }
 }

@@ -1,5 +1,6 @@
 //! The corpus: the events that runs have shown, each with the faults that cause it.
 
+pub(super) mod calls;
 pub(super) mod event;
 mod failing;
 pub(super) mod ledger;
@@ -42,8 +43,8 @@ pub(super) enum Progress {
 #[derive(Debug, Default)]
 pub(super) struct Corpus {
     pub ledger: Ledger,
-    /// The kinds that runs in progress try at each event.
-    in_progress: BTreeMap<Event, BTreeSet<&'static FaultKind>>,
+    /// The names of the faults that runs in progress try at each event.
+    in_progress: BTreeMap<Event, BTreeSet<&'static str>>,
     /// For each line, the runs without faults in which a single server printed it, at most twice.
     solo_runs: BTreeMap<String, u32>,
     runs_without_faults: u32,
@@ -73,7 +74,12 @@ impl Corpus {
         }
         let (is_full, label) = (self.ledger.is_full(), trial.label());
         for (event, &count) in &run.counts {
-            let stimuli = run.stimuli(event, &trial.candidate, self.ledger.runs);
+            let mut stimuli = run.stimuli(event, &trial.candidate, self.ledger.runs);
+            // Only a sweep of calls repeats a fault at a call.
+            stimuli.retain(|stimulus| {
+                event.call().is_some()
+                    || stimulus.faults.iter().all(|fault| fault.at_call.is_none())
+            });
             if stimuli.is_empty()
                 || !event.is_valid()
                 || (is_full && !event.is_failpoint() && !self.ledger.events.contains_key(event))
@@ -106,10 +112,13 @@ impl Corpus {
             self.in_progress
                 .entry(aim.event.clone())
                 .or_default()
-                .insert(aim.kind);
+                .insert(aim.fault_name());
             first.get_or_insert(aim);
         }
-        if let Some(aim) = first.filter(|_| trial.attempt == Attempt::First) {
+        if let Some(aim) = first
+            && aim.disruption.is_none()
+            && trial.attempt == Attempt::First
+        {
             self.ledger
                 .sweeps
                 .entry(aim.kind.name.to_owned())
@@ -120,15 +129,15 @@ impl Corpus {
     pub fn note_end(&mut self, trial: &Trial) {
         for (_, aim) in trial.candidate.aims() {
             if let Some(kinds) = self.in_progress.get_mut(&aim.event) {
-                kinds.remove(aim.kind);
+                kinds.remove(aim.fault_name());
             }
         }
     }
 
-    fn is_in_progress(&self, event: &Event, kind: &FaultKind) -> bool {
+    fn is_in_progress(&self, event: &Event, fault: &str) -> bool {
         self.in_progress
             .get(event)
-            .is_some_and(|kinds| kinds.contains(kind))
+            .is_some_and(|faults| faults.contains(fault))
     }
 
     fn has_aim_in_progress(&self, event: &Event) -> bool {
@@ -140,7 +149,9 @@ impl Corpus {
     /// Events of a single run, and those that sweeps failed to cause, do not count.
     pub fn progress(&self, kinds: &BTreeSet<&FaultKind>) -> Progress {
         let events = self.ledger.events.iter();
-        let recurring = events.filter(|(event, entry)| !event.is_failpoint() && entry.runs > 1);
+        let recurring = events.filter(|(event, entry)| {
+            !event.is_failpoint() && event.call().is_none() && entry.runs > 1
+        });
         let are_many = |is_waiting: &dyn Fn(&Event, &Entry) -> bool| {
             let waiting = (recurring.clone())
                 .filter(|(event, entry)| entry.misses() == 0 && is_waiting(event, entry));
@@ -247,7 +258,7 @@ impl Explorer {
             let events = vocabulary
                 .counts
                 .keys()
-                .filter(|event| !event.is_failpoint());
+                .filter(|event| !event.is_failpoint() && event.call().is_none());
             let events = events.map(|event| {
                 (
                     event.to_string(),
@@ -280,6 +291,7 @@ impl Explorer {
                 event.interest()
             }
         });
+        self.pair_calls();
     }
 
     /// The ledger as a later search would inherit it.
@@ -290,6 +302,7 @@ impl Explorer {
     /// Forgets the inherited events that no longer occur, and enters the numbers of pairs into the report.
     pub fn record_pairs(&mut self) {
         self.note_unrepeated_plans();
+        self.note_missing_calls();
         self.corpus.ledger.forget();
         self.corpus.ledger.summarize_in(&mut self.report);
     }

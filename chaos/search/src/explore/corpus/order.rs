@@ -84,18 +84,12 @@ impl Corpus {
             let cost = event_cost(event, entry, rng);
             let is_unmet = entry.is_unmet() && !self.has_aim_in_progress(event);
             let can_wait = !(is_unmet || entry.interest >= NAMED_INTEREST || event.is_failpoint());
-            let [shard, shards] = selection.shard.map(u64::from);
-            let hash = if shards > 1 {
-                fnv1a(event.to_string().into_bytes())
-            } else {
-                0
-            };
             for &kind in &selection.kinds {
                 let weight = kind
                     .search
                     .map_or(1, |profile| entry.weight(event, kind, &profile));
                 let pair_kind = event.pair_kind(kind);
-                if weight == 0 || self.is_in_progress(event, pair_kind) {
+                if weight == 0 || self.is_in_progress(event, pair_kind.name) {
                     continue;
                 }
                 let pair = entry.pairs.get(pair_kind.name).copied().unwrap_or_default();
@@ -117,7 +111,7 @@ impl Corpus {
                     entry,
                     kind,
                     turn,
-                    is_foreign: (hash ^ fnv1a(pair_kind.name.bytes())) / 7 % shards != shard - 1,
+                    is_foreign: is_foreign(event, pair_kind.name, selection.shard),
                     tier: u8::from(can_wait),
                     pair,
                     cost: cost * f64::from((1 + sweeps) * (1 + pair.firings)) / f64::from(weight),
@@ -139,6 +133,13 @@ impl Corpus {
         }
         queue
     }
+}
+
+/// Whether the pair of this event and fault belongs to another shard.
+pub(super) fn is_foreign(event: &Event, fault: &str, shard: [u32; 2]) -> bool {
+    let [shard, shards] = shard.map(u64::from);
+    let hash = || fnv1a(event.to_string().into_bytes()) ^ fnv1a(fault.bytes());
+    shards > 1 && hash() / 7 % shards != shard - 1
 }
 
 /// Divides the failpoints of one kind into the tiers of the order by rarity.

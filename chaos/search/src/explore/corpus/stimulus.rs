@@ -4,6 +4,9 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
+use super::calls::Call;
+use crate::explore::candidate::Candidate;
+use crate::explore::disruption::Disruption;
 use crate::explore::generate::traffic::Volume;
 use crate::explore::kinds::restarts;
 use crate::explore::review::reached::absent_servers;
@@ -35,6 +38,9 @@ pub(in crate::explore) struct Injection {
     /// The start of its episode, if it was aimed at an event in one.
     #[serde(skip)]
     pub armed: Option<f64>,
+    /// Its pair, if a sweep of calls injected it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_call: Option<(Call, Disruption)>,
 }
 
 /// The circumstances of one occurrence of an event.
@@ -68,7 +74,12 @@ pub(in crate::explore) enum Context<'a> {
 
 impl Injection {
     /// The injections of a run, in order. `leaders` has the time at which each leader was reported.
-    pub fn of_run(plan: &Plan, result: &RunResult, leaders: &[(u64, String)]) -> Vec<Injection> {
+    pub fn of_run(
+        candidate: &Candidate,
+        plan: &Plan,
+        result: &RunResult,
+        leaders: &[(u64, String)],
+    ) -> Vec<Injection> {
         let (servers, seconds) = (plan.servers(), |us: u64| us as f64 / 1e6);
         let has_roles = plan.layout().is_structured;
         let injections = result
@@ -105,6 +116,9 @@ impl Injection {
                     target,
                     at: seconds(row.fired_at_us),
                     lasts,
+                    at_call: candidate
+                        .aim_of(&fault.id)
+                        .and_then(|aim| aim.event.call().cloned().zip(aim.disruption)),
                     armed: episode.map(|when| when.earliest_arming().as_secs_f64()),
                     ready: (healed - seconds(row.fired_at_us) - lasts).max(0.0),
                 })
@@ -133,7 +147,8 @@ impl Injection {
     }
 
     fn is_like(&self, other: &Injection) -> bool {
-        (&self.kind, &self.action, &self.target) == (&other.kind, &other.action, &other.target)
+        (&self.kind, &self.action, &self.at_call) == (&other.kind, &other.action, &other.at_call)
+            && (self.at_call.is_some() || self.target == other.target)
     }
 }
 

@@ -11,6 +11,7 @@ use super::event::{CommandEdge, Event, mentions_protocol};
 use super::stimulus::{Injection, Stimulus};
 use crate::explore::candidate::Candidate;
 use crate::explore::kinds::is_destructive;
+use crate::explore::trial::Trial;
 use paxosctl_engine::crash_report::is_goroutine_heading;
 use paxosctl_engine::plan::{Failpoint, Plan};
 use paxosctl_engine::saved::history::Line;
@@ -54,7 +55,7 @@ pub struct Vocabulary {
     pub(super) printers: BTreeMap<String, Vec<u64>>,
     /// The seconds at which some of the occurrences took place.
     pub(super) times: BTreeMap<Event, Vec<f64>>,
-    /// The weights of the failpoints.
+    /// The weights of the failpoints and the calls.
     pub(super) interests: BTreeMap<Event, f64>,
     pub(super) injections: Vec<Injection>,
 }
@@ -91,6 +92,7 @@ impl Vocabulary {
     pub(super) fn is_repeatable(&self) -> bool {
         self.injections.iter().all(|fault| {
             fault.action.is_some()
+                || fault.at_call.is_some()
                 || fault
                     .known_kind()
                     .is_some_and(|kind| kind.search.is_some() && !is_destructive(kind))
@@ -135,13 +137,18 @@ impl Vocabulary {
         stimuli.collect()
     }
 
-    fn add_at(&mut self, event: Event, times_us: &[u64]) {
+    pub(super) fn add_at(&mut self, event: Event, times_us: &[u64]) {
         self.add(event.clone(), times_us.len() as u64);
         self.add_times(event, times_us);
     }
 
-    /// Adds the assertions and the repeated commands that the history shows, and returns its leaders with the times at which they were reported.
-    fn add_history(&mut self, history: &Path) -> Vec<(u64, String)> {
+    /// Adds the assertions, the repeated commands and the calls that the history shows, and returns its leaders with the times at which they were reported.
+    fn add_history(
+        &mut self,
+        history: &Path,
+        plan: &Plan,
+        result: &RunResult,
+    ) -> Vec<(u64, String)> {
         let mut leaders: Vec<(u64, String)> = Vec::new();
         let lines = fs::File::open(history)
             .into_iter()
@@ -168,6 +175,9 @@ impl Vocabulary {
                 Line::End { circumstances, .. } => {
                     for tally in circumstances.commands.iter().flat_map(|all| &all.tallies) {
                         self.add_command(tally);
+                    }
+                    if let Some(log) = &circumstances.calls {
+                        self.add_calls(log, &plan.layout(), &result.faults);
                     }
                 }
                 _ => {}
@@ -300,6 +310,7 @@ fn dated_lines(log: &Path, ready_us: u64) -> Vec<(Option<u64>, String)> {
 pub fn observe(
     nodes: &Path,
     files: &[FileOperationCount],
+    trial: &Trial,
     plan: &Plan,
     result: &RunResult,
 ) -> Vocabulary {
@@ -342,7 +353,7 @@ pub fn observe(
             vocabulary.add_times(event, &times_us);
         }
     }
-    let leaders = vocabulary.add_history(&nodes.with_file_name("history.jsonl"));
+    let leaders = vocabulary.add_history(&nodes.with_file_name("history.jsonl"), plan, result);
     if !plan
         .system
         .description()
@@ -353,7 +364,7 @@ pub fn observe(
             &Vec::from_iter(leaders.iter().skip(1).map(|(at_us, _)| *at_us)),
         );
     }
-    vocabulary.injections = Injection::of_run(plan, result, &leaders);
+    vocabulary.injections = Injection::of_run(&trial.candidate, plan, result, &leaders);
     for fault in vocabulary.injections.clone() {
         let (event, time) = match &fault.action {
             Some(name) => (Event::Action(name.clone()), fault.at),

@@ -176,7 +176,9 @@ impl Explorer {
     /// The runs that try each unclaimed fault kind alone. The search does not depend on them, and need not wait for
     /// them: a system often does not recover from such a fault, so they can take long.
     pub fn unclaimed_trials(&self) -> Vec<Trial> {
-        self.each_alone(KindStatus::Unclaimed)
+        let mut trials = self.unclaimed_call_trials();
+        trials.extend(self.each_alone(KindStatus::Unclaimed));
+        trials
     }
 
     fn each_alone(&self, status: KindStatus) -> Vec<Trial> {

@@ -364,6 +364,7 @@ impl Sweep {
         let aim = Aim {
             event: event.clone(),
             kind: event.pair_kind(episode.kind),
+            disruption: None,
             stimulus: own.clone(),
         };
         let start = (episode.from, episode.target.as_ref());

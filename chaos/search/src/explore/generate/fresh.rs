@@ -405,10 +405,7 @@ impl Generator<'_> {
         is_saturating: bool,
     ) -> [(Strategy, u32); 9] {
         let own = &self.profile.subject.base.faults;
-        let has_own = !own.is_empty()
-            && own
-                .iter()
-                .all(|it| self.profile.kinds.contains(it.spec.kind));
+        let has_own = !own.is_empty() && own.iter().all(|it| self.profile.uses(it.spec.kind));
         // A saturating load is of use only while a quorum serves it.
         let (servers, serving) = (schedule.servers.len(), if is_saturating { 12 } else { 1 });
         // The slower a failover, the more restarts fit into the time of one.

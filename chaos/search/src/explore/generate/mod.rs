@@ -3,7 +3,7 @@
 pub(super) mod actions;
 mod aim;
 mod calibration;
-pub(super) mod calls;
+pub(super) mod call_sweep;
 pub(super) mod dimensions;
 mod elections;
 pub(super) mod epilogue;
@@ -11,6 +11,7 @@ pub(super) mod episodes;
 pub(super) mod fresh;
 mod membership;
 mod orders;
+pub(super) mod outages;
 mod quorums;
 pub(super) mod races;
 mod scenarios;

@@ -185,6 +185,7 @@ fn aim(event: &Event, pair: &Waiting) -> Aim {
     let mut stimuli = pair.entry.stimuli.iter();
     let steady = stimuli.find(|stimulus| stimulus.faults.is_empty());
     Aim {
+        disruption: None,
         event: event.clone(),
         kind: pair.kind,
         stimulus: steady.cloned().unwrap_or_default(),

@@ -27,6 +27,7 @@ impl Profile {
             kind: kind.name.to_owned(),
             action: None,
             armed: None,
+            at_call: None,
             target: target.clone(),
             at: 0.0,
             lasts: paces * pace,

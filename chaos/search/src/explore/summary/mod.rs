@@ -22,7 +22,7 @@ use activity::Activity;
 pub use confirmation::Confirmation;
 use evidence::Evidence;
 pub use finding::{Finding, Origin};
-use pairs::PairCounts;
+use pairs::{CallCoverage, PairCounts};
 use paxosctl_engine::saved::result::{CodeSummary, Verdict};
 use reach::Reach;
 use signature::have_same_signature;
@@ -84,6 +84,8 @@ pub struct Exploration {
     pub(crate) activity: Activity,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) pairs: Option<PairCounts>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) calls: Vec<CallCoverage>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code_coverage: Option<CodeSummary>,
     /// Whether the search ran in real time, on a system for which `--sim` has failpoints.
@@ -279,7 +281,7 @@ impl Exploration {
         self.reach.merge(other.reach);
         self.activity.merge(other.activity);
         // Only the shards' ledgers tell which pairs they have in common.
-        self.pairs = None;
+        (self.pairs, self.calls) = (None, Vec::new());
         (self.untried_workloads).retain(|workload| other.untried_workloads.contains(workload));
         self.failover_us = self.failover_us.or(other.failover_us);
         self.restart_us = self.restart_us.or(other.restart_us);

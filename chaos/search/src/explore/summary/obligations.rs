@@ -11,6 +11,7 @@ use serde::Serialize;
 use super::evidence::{Decision, ModeStatus};
 use super::finding::Origin;
 use super::{Ending, Exploration, KindStatus};
+use crate::explore::disruption::CALL_KINDS;
 use paxosctl_engine::fault::FaultKind;
 use paxosctl_engine::system::Release;
 
@@ -109,6 +110,7 @@ impl Exploration {
         ));
         all.push((Need::Evidence, self.evidence_state()));
         all.extend(self.kind_states());
+        all.extend(self.call_states());
         all.extend(self.operator_states());
         all.extend(self.workload_states());
         all.extend(self.suspicion_states());
@@ -227,6 +229,21 @@ impl Exploration {
                 .map(|name| (Need::Kind(name.to_owned()), State::Open(reason.clone()))),
         );
         states
+    }
+
+    /// A kind that only calls can get is needed if it forms a pair with a known call.
+    fn call_states(&self) -> impl Iterator<Item = (Need, State)> {
+        let faults = self.calls.iter().flat_map(|call| call.faults.keys());
+        let mut kinds = BTreeSet::from_iter(faults.map(|fault| fault.spec().kind));
+        kinds.retain(|kind| CALL_KINDS.contains(kind));
+        kinds.into_iter().map(|kind| {
+            let effective = self.kinds.get(kind.name).map_or(0, |used| used.effective);
+            let reason = || format!("`{kind}` is claimed, but took effect at no call; {MORE_TIME}");
+            (
+                Need::Kind(kind.name.to_owned()),
+                State::open_if(effective == 0, reason),
+            )
+        })
     }
 
     fn operator_states(&self) -> impl Iterator<Item = (Need, State)> {

@@ -1,8 +1,21 @@
-//! The progress of a search through its pairs of an event and a fault kind.
+//! The progress of a search through its pairs of an event and a fault kind, and of a call and a disruption.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+
+use crate::explore::disruption::Disruption;
+
+/// The pairs of one call, including what the search has inherited.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CallCoverage {
+    pub from: String,
+    pub to: String,
+    pub name: String,
+    /// The tries in which each took effect.
+    pub faults: BTreeMap<Disruption, u32>,
+}
 
 /// The counts include what the search has inherited.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

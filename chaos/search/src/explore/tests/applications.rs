@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::scheduler::explore;
 use super::*;
-use crate::explore::generate::calls::STRATEGIES;
+use crate::explore::generate::outages::STRATEGIES;
 use paxosctl_engine::saved::record::CommandTally;
 use paxosctl_engine::system::CommandRole;
 
@@ -36,7 +36,7 @@ fn without_operations(plan: &Plan, traffic: Outcome) -> RunResult {
 
 fn faults_of(explorer: &Explorer, turn: usize) -> Vec<plan::Fault> {
     let name = format!("run-{turn}");
-    let trial = (explorer.profile).broken_calls(name, turn, &Limits::default());
+    let trial = explorer.outage(name, turn, &Limits::default());
     trial.map_or(Vec::new(), |trial| plan_of(explorer, &trial).faults)
 }
 
@@ -48,7 +48,7 @@ fn a_search_begins_by_breaking_calls_and_passes_without_operations() {
     let trials = || started.iter().map(|(_, trial)| trial);
     assert!(trials().all(|it| !it.measures_failover() && it.name == it.first_name));
     let first = trials().filter(|it| it.is_search()).map(|it| it.purpose);
-    let expected = STRATEGIES.map(|(name, _)| Purpose::Search(name));
+    let expected = ["lost responses", STRATEGIES[1].0, STRATEGIES[2].0].map(Purpose::Search);
     assert_eq!(Vec::from_iter(first.take(expected.len())), expected);
 }
 

@@ -102,7 +102,7 @@ pub(super) fn learn_from(explorer: &mut Explorer, trial: &Trial, plan: &Plan, re
             .is_simulated
             .then_some(ProgramRun { program, hits }),
     );
-    let mut events = observe(Path::new("no-nodes"), &files, plan, result);
+    let mut events = observe(Path::new("no-nodes"), &files, trial, plan, result);
     explorer.learn_code(trial, result, code, Some(&mut events));
     explorer.record(trial, plan, result, trial.length(), false);
     explorer.learn(trial, events);

@@ -1,6 +1,7 @@
 //! Tests of plan generation and of its measurements.
 
 mod applications;
+mod calls;
 mod claims;
 mod continuation;
 mod decisions;

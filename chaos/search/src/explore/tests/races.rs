@@ -25,6 +25,7 @@ fn function(name: &str) -> Event {
 /// Adds a run that first reached a place after `time` seconds. It ran `defrag` from 5 s to 6 s.
 fn add_call(entry: &mut Entry, run: u64, time: f64) {
     let defrag = [Injection {
+        at_call: None,
         kind: "do".to_owned(),
         action: Some("defrag".to_owned()),
         target: NodeSelector::node("s1"),
@@ -142,6 +143,7 @@ fn each_group_has_a_turn_before_the_other_functions_and_sites_come_last() {
 
     // A function that has fired stays in the queue, and its group gives way.
     let aim = Aim {
+        disruption: None,
         event: function("a1"),
         kind: &PAUSE,
         stimulus: Stimulus::default(),
@@ -303,11 +305,11 @@ fn a_few_sweeps_stall_hundreds_of_functions_without_using_up_their_turns() {
     }
     // No run had the action that leads to these functions.
     assert_eq!(events[&function("copy0")].firings(), 0);
-    for (_, plan) in &runs {
+    for (trial, plan) in &runs {
         let stalls = plan.faults.iter().filter(|fault| fault.is_stall());
         let total: Duration = stalls.filter_map(|fault| fault.lasts).sum();
         assert!(total < Duration::from_secs(8), "{total:?}");
-        let injections = Injection::of_run(plan, &as_planned(plan), &[]);
+        let injections = Injection::of_run(&trial.candidate, plan, &as_planned(plan), &[]);
         assert!(injections.len() < 100, "side stalls count as causes");
     }
 }

@@ -18,18 +18,32 @@ const LIMIT: Duration = Duration::from_secs(600);
 /// and each trial with the time of its start.
 pub(super) fn explore(
     subject: Subject,
-    [failover, start]: [u64; 2],
+    times: [u64; 2],
     jobs: usize,
     run: impl Fn(&Plan) -> RunResult,
 ) -> (Exploration, Vec<(Duration, Trial)>) {
-    let [failover, start] = [failover, start].map(Duration::from_secs);
     let mut explorer = Explorer::new(subject, 1, None);
-    let (mut scheduler, mut now) = (Scheduler::new(&mut explorer, LIMIT, 1..), Duration::ZERO);
+    let started = explore_with(&mut explorer, times, jobs, run, |_, _, _| {
+        Vocabulary::default()
+    });
+    (explorer.report, started)
+}
+
+/// Like [`explore`], with the events that `observe` gives each run.
+pub(super) fn explore_with(
+    explorer: &mut Explorer,
+    [failover, start]: [u64; 2],
+    jobs: usize,
+    run: impl Fn(&Plan) -> RunResult,
+    observe: impl Fn(&Trial, &Plan, &RunResult) -> Vocabulary,
+) -> Vec<(Duration, Trial)> {
+    let [failover, start] = [failover, start].map(Duration::from_secs);
+    let (mut scheduler, mut now) = (Scheduler::new(explorer, LIMIT, 1..), Duration::ZERO);
     let (mut running, mut started) = (Vec::new(), Vec::new());
     loop {
         while running.len() < jobs
             && let Poll::Ready(Some(trial)) =
-                scheduler.next(&mut explorer, now, jobs, &|time| now + time <= LIMIT)
+                scheduler.next(explorer, now, jobs, &|time| now + time <= LIMIT)
         {
             started.push((now, trial.clone()));
             running.push((now + trial.length() + start, trial));
@@ -37,19 +51,16 @@ pub(super) fn explore(
         running.sort_by_key(|(end, _)| std::cmp::Reverse(*end));
         let Some((end, trial)) = running.pop() else {
             explorer.report.ending = Ending::Complete;
-            return (explorer.report, started);
+            return started;
         };
         now = end;
-        let plan = plan_of(&explorer, &trial);
-        let recorded = explorer.record(&trial, &plan, &run(&plan), trial.length() + start, false);
+        let plan = plan_of(explorer, &trial);
+        let result = run(&plan);
+        let recorded = explorer.record(&trial, &plan, &result, trial.length() + start, false);
         explorer.record_failover(&trial, &[failover; 3]);
-        explorer.learn(&trial, Vocabulary::default());
-        scheduler.note_end(
-            &mut explorer,
-            &trial,
-            Duration::from_secs_f64(trial.candidate.effort() / 1000.0),
-            recorded.retry,
-        );
+        explorer.learn(&trial, observe(&trial, &plan, &result));
+        let cost = Duration::from_secs_f64(trial.candidate.effort() / 1000.0);
+        scheduler.note_end(explorer, &trial, cost, recorded.retry);
     }
 }
 

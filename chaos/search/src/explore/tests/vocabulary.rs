@@ -32,7 +32,7 @@ fn a_few_lines_stand_for_those_that_are_printed_with_them() {
     let plan = plan_of(&explorer, &trial);
     explorer.learn(
         &trial,
-        crate::explore::observe(&nodes, &[], &plan, &holds(&plan)),
+        crate::explore::observe(&nodes, &[], &trial, &plan, &holds(&plan)),
     );
     let events = Vec::from_iter(explorer.ledger().events.keys().cloned());
     assert_eq!(events, [lines[2], lines[0], lines[4]].map(Event::line));
@@ -53,7 +53,13 @@ fn files_that_differ_in_a_short_hexadecimal_number_are_one_event() {
     let plan = plan_of(&explorer, &trial);
     explorer.learn(
         &trial,
-        crate::explore::observe(&dir.path().join("nodes"), &files, &plan, &holds(&plan)),
+        crate::explore::observe(
+            &dir.path().join("nodes"),
+            &files,
+            &trial,
+            &plan,
+            &holds(&plan),
+        ),
     );
     let events = Vec::from_iter(explorer.ledger().events.keys().cloned());
     let created = |name: &str| Event::File("creates".to_owned(), name.to_owned());

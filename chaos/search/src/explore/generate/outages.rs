@@ -1,7 +1,7 @@
-//! Generates the runs that break the calls between the roles of a system, and those of its load commands.
+//! Generates the long outages between the roles of a system, and between its load commands and its servers.
 //!
 //! An application leaves consensus to its database. Its own bugs are in retries, timeouts and leases, and each needs an order of faults
-//! or a duration that the other strategies seldom produce. The durations here are in seconds, since no failover time governs them.
+//! or a duration that the other strategies seldom produce, and no fault at a single call does. The durations here are in seconds, since no failover time governs them.
 
 use rand::RngExt;
 
@@ -10,6 +10,8 @@ use super::fresh::Limits;
 use super::schedule::Schedule;
 use super::specs;
 use super::traffic::{Traffic, Volume};
+use crate::explore::Explorer;
+use crate::explore::disruption::Disruption;
 use crate::explore::modes::Mode;
 use crate::explore::profile::Profile;
 use crate::explore::trial::{Purpose, Trial};
@@ -18,16 +20,21 @@ use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::reset::RESET;
 use paxosctl_engine::fault::{FaultSpec, NodeSelector, Pick};
 use paxosctl_engine::system::Group;
-use paxosctl_engine::workload::ModelExt;
+use paxosctl_engine::workload::{Model, ModelExt};
 
 type Strategy = fn(&mut Schedule, &Parties, f64);
 
 /// The strategies in the order of their turns, with their names.
 pub(in crate::explore) const STRATEGIES: [(&str, Strategy); 3] = [
-    ("lost responses", Schedule::lose_responses),
+    ("long outages", |schedule, parties, outage| {
+        schedule.cut_responses(parties, REST, outage)
+    }),
     ("long pauses", Schedule::pause_in_turn),
     ("dead connections", Schedule::kill_silently),
 ];
+
+/// It replaces the first strategy if no sweep loses the responses to single calls.
+const LOST_RESPONSES: (&str, Strategy) = ("lost responses", Schedule::lose_responses);
 
 /// The seconds for which an outage is to outlast a lease or a timeout, in successive rounds of the strategies.
 const OUTAGES: [f64; 6] = [4.0, 7.0, 3.0, 12.0, 4.0, 35.0];
@@ -102,23 +109,22 @@ impl Profile {
             .any(|model| model.spec().runs_commands)
     }
 
-    /// The run for this turn of the strategies. `None` if the search may use none of its fault kinds.
-    pub(in crate::explore) fn broken_calls(
+    /// The most seconds that an outage may take.
+    pub(super) fn longest_outage(&self) -> f64 {
+        let limit = self.timing.limit.map_or(f64::MAX, |it| it.as_secs_f64());
+        (limit / OUTAGE_ONE_IN).max(OUTAGES[0])
+    }
+
+    /// The run of a schedule whose times are seconds, with enough sessions to outlast its faults. `None` if it has no fault.
+    pub(super) fn application_trial(
         &self,
         name: String,
-        turn: usize,
-        limits: &Limits,
+        purpose: Purpose,
+        mut schedule: Schedule,
+        workload: Model,
     ) -> Option<Trial> {
-        let parties = self.parties()?;
-        let mut schedule = self.schedule(self.rng(&name), 1.0, self.sizes[0]);
-        (schedule.kinds).retain(|kind| !limits.withheld.contains(kind));
-        let (label, strategy) = STRATEGIES[turn % STRATEGIES.len()];
-        let limit = self.timing.limit.map_or(f64::MAX, |it| it.as_secs_f64());
-        let outage = OUTAGES[turn / STRATEGIES.len() % OUTAGES.len()];
-        let outage = outage.min((limit / OUTAGE_ONE_IN).max(OUTAGES[0]));
-        strategy(&mut schedule, &parties, outage);
         let layout = TrialLayout {
-            workload: schedule.pick(&Vec::from_iter(self.workloads.iter().map(|it| (*it, 1)))),
+            workload,
             mode: Mode::Plain,
             traffic: Traffic {
                 volume: Volume::Moderate,
@@ -128,7 +134,33 @@ impl Profile {
             own_faults: false,
             seed: schedule.rng.random(),
         };
-        (!schedule.is_empty()).then(|| self.trial(name, Purpose::Search(label), schedule, layout))
+        (!schedule.is_empty()).then(|| self.trial(name, purpose, schedule, layout))
+    }
+}
+
+impl Explorer {
+    /// The run for this turn of the strategies. `None` if the search may use none of its fault kinds.
+    pub(in crate::explore) fn outage(
+        &self,
+        name: String,
+        turn: usize,
+        limits: &Limits,
+    ) -> Option<Trial> {
+        let (profile, parties) = (&self.profile, self.profile.parties()?);
+        let mut schedule = profile.schedule(profile.rng(&name), 1.0, profile.sizes[0]);
+        (schedule.kinds).retain(|kind| !limits.withheld.contains(kind));
+        let (label, strategy) = match turn % STRATEGIES.len() {
+            0 if !self.corpus.has_pairs_with(Disruption::LostResponse) => LOST_RESPONSES,
+            position => STRATEGIES[position],
+        };
+        let outage = OUTAGES[turn / STRATEGIES.len() % OUTAGES.len()];
+        strategy(
+            &mut schedule,
+            &parties,
+            outage.min(profile.longest_outage()),
+        );
+        let workload = schedule.pick(&Vec::from_iter(profile.workloads.iter().map(|it| (*it, 1))));
+        profile.application_trial(name, Purpose::Search(label), schedule, workload)
     }
 }
 
@@ -151,14 +183,7 @@ impl Schedule {
             let reset = FaultSpec::new(&RESET, specs::both_ways(&servers_of(callee), caller));
             self.add_periodic(at + lasts, period, RESET_LENGTH, reset);
         }
-        let now = REST + turn * f64::from(LOSSES);
-        let Call { caller, callee } = self.pick(&parties.calls);
-        self.add(
-            now,
-            outage,
-            specs::cut_one_way(&servers_of(&callee), &caller),
-        );
-        self.end = now + outage;
+        self.cut_responses(parties, REST + turn * f64::from(LOSSES), outage);
         // A new connection must have time for a whole transaction between two losses.
         let latency = self.duration(0.006, 0.013);
         let links = match parties.roles.len() {
@@ -166,6 +191,17 @@ impl Schedule {
             _ => specs::peer_links(),
         };
         self.add(0.0, self.end, specs::delay(links, latency));
+    }
+
+    /// Nothing from a callee reaches its caller, which times out and fails to reconnect.
+    fn cut_responses(&mut self, parties: &Parties, at: f64, outage: f64) {
+        let Call { caller, callee } = self.pick(&parties.calls);
+        self.add(
+            at,
+            outage,
+            specs::cut_one_way(&servers_of(&callee), &caller),
+        );
+        self.end = at + outage;
     }
 
     /// The servers of a calling role are paused one after the other, so that the holder of a lease is among them. The first is paused

@@ -1,0 +1,245 @@
+//! Tests of the sweeps of calls, in whole searches of a modelled application.
+
+use std::collections::BTreeSet;
+
+use super::scheduler::explore_with;
+use super::*;
+use crate::explore::generate::call_sweep::CALLS;
+use crate::explore::{Disruption, Ledger, observe};
+use paxosctl_engine::fault::{CallPattern, CallStage, ParamValue};
+use paxosctl_engine::plan::Fault;
+use paxosctl_engine::saved::history::micros;
+use paxosctl_engine::saved::record::{
+    CallBatch, CallKind, CallLevel, CallLog, CallOrigin, CallOutcome,
+};
+
+/// The origin, the two hosts and the name of calls.
+type Route = (CallOrigin, &'static str, &'static str, &'static str);
+
+const STEADY: [Route; 5] = [
+    (CallOrigin::Node, "s2", "s1", "SELECT orders"),
+    (CallOrigin::Node, "s3", "s1", "INSERT orders"),
+    (CallOrigin::Node, "s2", "pay", "POST /charge"),
+    (CallOrigin::Load, "load1", "s2", "POST /orders"),
+    (CallOrigin::Check, "load1", "s1", "SELECT audit"),
+];
+/// It follows a lost response to `POST /charge`.
+const REFUND: Route = (CallOrigin::Node, "s2", "pay", "POST /refund");
+/// A server makes it while it starts.
+const MIGRATION: Route = (CallOrigin::Node, "s2", "s1", "CREATE orders");
+
+fn application(survives: &str) -> Explorer {
+    let plan = parse(&format!(
+        "version: 1\nsystem: {{name: shop, load: ./order, checks: {{audit: ./check}}, survives: {survives}, \
+         beside: {{pay: {{start: pay, ready: {{tcp: 3}}}}}}, roles: {{db: {{count: 1, start: db, ready: {{tcp: 1}}}}, \
+         app: {{count: 2, tolerates: 1, after: db, start: app, ready: {{tcp: 2}}}}}}}}\n"
+    ));
+    Explorer::new(Subject::plan(plan), 1, None)
+}
+
+fn pattern(fault: &Fault) -> Option<&CallPattern> {
+    Some(&fault.awaited_call()?.pattern)
+}
+
+fn awaits(fault: &Fault, name: &str) -> bool {
+    pattern(fault).is_some_and(|pattern| pattern.name.as_deref() == Some(name))
+}
+
+fn armed_us(fault: &Fault) -> u64 {
+    micros((fault.when.as_ref()).map_or(fault.at, |when| when.earliest_arming()))
+}
+
+/// The times at which the application refunds a charge.
+fn refunds_us(plan: &Plan) -> Vec<u64> {
+    let causes = plan.faults.iter().filter(|fault| {
+        let stage = fault.awaited_call().map(|call| call.stage);
+        fault.spec.kind.name == "lose"
+            && awaits(fault, "POST /charge")
+            && stage == Some(CallStage::Response)
+    });
+    causes.map(|fault| armed_us(fault) + 50_000).collect()
+}
+
+/// Each trigger fires at once, except that of a refund which no fault causes.
+fn run(plan: &Plan) -> RunResult {
+    let mut result = checked(plan, "audit", Outcome::Holds, "");
+    let refunds_us = refunds_us(plan);
+    for (row, fault) in result.faults.iter_mut().zip(&plan.faults) {
+        (row.fired_at_us, row.resolved) = (armed_us(fault), vec!["s2".to_owned()]);
+        row.healed_at_us = Some(row.fired_at_us + micros(fault.lasts.unwrap_or_default()));
+        row.ready_us = (fault.spec.kind.name == "kill").then_some(500_000);
+    }
+    let fires = |fault: &Fault| {
+        !awaits(fault, REFUND.3) || refunds_us.iter().any(|at_us| *at_us >= armed_us(fault))
+    };
+    let mut faults = plan.faults.iter();
+    (result.faults).retain(|_| faults.next().is_some_and(fires));
+    result
+}
+
+fn vocabulary(steady: &[Route], trial: &Trial, plan: &Plan, result: &RunResult) -> Vocabulary {
+    let restarts = result.faults.iter().filter(|row| row.ready_us.is_some());
+    let starts_us = restarts.filter_map(|row| row.healed_at_us).chain([0]);
+    let times_us = || (0..micros(trial.length())).step_by(100_000);
+    let calls = (steady.iter())
+        .flat_map(|route| times_us().map(|at_us| (*route, at_us)))
+        .chain(starts_us.map(|at_us| (MIGRATION, at_us + 100_000)))
+        .chain(
+            (refunds_us(plan).into_iter())
+                .filter_map(|at_us| steady.contains(&STEADY[2]).then_some((REFUND, at_us))),
+        );
+    let mut log = CallLog::default();
+    for ((origin, caller, callee, name), at_us) in calls {
+        (log.batches).push(CallBatch::from((log.kinds.len() as u32, 1, at_us, 1, 0)));
+        log.kinds.push(CallKind {
+            origin,
+            caller: caller.to_owned(),
+            callee: callee.to_owned(),
+            port: 1,
+            level: CallLevel::Request,
+            name: name.to_owned(),
+            is_write: !name.starts_with("SELECT"),
+            may_block: false,
+            outcome: CallOutcome::Succeeded,
+            code: None,
+        });
+    }
+    let mut vocabulary = observe(Path::new("no-nodes"), &[], trial, plan, result);
+    vocabulary.add_calls(&log, &plan.layout(), &result.faults);
+    vocabulary
+}
+
+/// Searches for ten minutes. Returns the trials with their plans.
+fn search(explorer: &mut Explorer, steady: &[Route]) -> Vec<(Trial, Plan)> {
+    let started = explore_with(explorer, [1, 2], 2, run, |trial, plan, result| {
+        vocabulary(steady, trial, plan, result)
+    });
+    explorer.record_pairs();
+    let with_plan = |(_, trial): (Duration, Trial)| (trial.clone(), plan_of(explorer, &trial));
+    started.into_iter().map(with_plan).collect()
+}
+
+fn call_faults(runs: &[(Trial, Plan)]) -> impl Iterator<Item = (&Fault, &CallPattern)> {
+    let faults = runs.iter().flat_map(|(_, plan)| &plan.faults);
+    faults.filter_map(|fault| Some((fault, pattern(fault)?)))
+}
+
+#[test]
+fn calls_are_swept_first_and_a_pass_has_tried_every_pair() {
+    let mut explorer = application("[process, network, respond]");
+    let runs = search(&mut explorer, &STEADY);
+    let report = &explorer.report;
+    assert_eq!(report.reasons(), [""; 0]);
+    assert_eq!(runs[1].0.purpose, Purpose::Search(CALLS));
+    let first = &runs[1].1.faults;
+    assert!(awaits(&first[0], "INSERT orders") && awaits(&first[first.len() - 1], "SELECT orders"));
+    let calls = report.calls.iter().map(|call| {
+        assert!(call.faults.values().all(|tries| *tries > 0), "{call:?}");
+        (&*call.from, &*call.to, &*call.name, call.faults.len())
+    });
+    assert_eq!(
+        Vec::from_iter(calls),
+        [
+            ("app", "db", "INSERT orders", 7),
+            ("app", "db", "SELECT orders", 7),
+            ("app", "pay", "POST /charge", 10),
+            ("app", "pay", "POST /refund", 10),
+            ("clients", "app", "POST /orders", 5),
+        ]
+    );
+    let strategies = &report.strategies;
+    assert!(strategies.contains_key("long pauses") && !strategies.contains_key("lost responses"));
+    for (fault, _) in call_faults(&runs) {
+        if fault.spec.params.get("execute") == Some(&ParamValue::flag(true)) {
+            assert!([502, 504].contains(&fault.spec.params.count("status")));
+        }
+    }
+    let text = report.brief_text(TerminalStyle::default());
+    for part in [
+        "tried 39 of 39 known pairs of call",
+        "app -> pay: POST /refund",
+    ] {
+        assert!(text.contains(part), "{text}");
+    }
+}
+
+#[test]
+fn an_unclaimed_kind_is_tried_once_and_alone() {
+    let mut explorer = application("[pause, lose]");
+    let runs = search(&mut explorer, &STEADY);
+    assert_eq!(explorer.report.reasons(), [""; 0]);
+    for kind in ["respond", "hold", "silence"] {
+        let plans = runs
+            .iter()
+            .map(|(_, plan)| BTreeSet::from_iter(kinds_of(plan)));
+        let with_kind = Vec::from_iter(plans.filter(|kinds| kinds.contains(kind)));
+        assert_eq!(with_kind, [BTreeSet::from([kind])]);
+        assert_eq!(explorer.report.kinds[kind].status, KindStatus::Unclaimed);
+    }
+    assert!(call_faults(&runs).all(|(fault, _)| fault.spec.kind.name != "kill"));
+}
+
+#[test]
+fn a_claim_of_respond_without_http_calls_of_servers_is_only_a_note() {
+    let mut explorer = application("[process, respond]");
+    let runs = search(&mut explorer, &[STEADY[1], STEADY[3]]);
+    assert!(call_faults(&runs).all(|(fault, _)| fault.spec.kind.name != "respond"));
+    assert_eq!(explorer.report.reasons(), [""; 0]);
+    assert!(
+        explorer
+            .report
+            .notes
+            .concat()
+            .contains("`respond` is claimed")
+    );
+}
+
+#[test]
+fn a_claimed_kind_that_took_effect_at_no_call_prevents_a_pass() {
+    let mut explorer = application("[process, network]");
+    search(&mut explorer, &STEADY);
+    explorer.report.kind_mut("silence").effective = 0;
+    assert!(explorer.report.reasons().concat().contains("`silence`"));
+}
+
+#[test]
+fn with_a_spared_majority_all_faults_of_a_sweep_are_at_one_server() {
+    let mut explorer = application("{faults: [process, network], spare: majority}");
+    let runs = search(&mut explorer, &STEADY);
+    assert!(call_faults(&runs).any(|(fault, _)| fault.spec.kind.name == "kill"));
+    for run in runs.chunks(1) {
+        let victims = BTreeSet::from_iter(call_faults(run).map(|(fault, pattern)| {
+            let is_inbound = pattern.from.as_deref() == Some("clients");
+            assert!(!is_inbound || fault.spec.nodes().is_none());
+            if is_inbound {
+                &pattern.to
+            } else {
+                &pattern.from
+            }
+            .as_deref()
+        }));
+        let victims = Vec::from_iter(victims.into_iter().flatten());
+        assert!(matches!(victims[..], [] | ["s2"] | ["s3"]), "{victims:?}");
+    }
+}
+
+#[test]
+fn a_continued_search_begins_with_the_pairs_that_are_left() {
+    let mut earlier = application("[kill, network]");
+    search(&mut earlier, &STEADY[..2]);
+    let ledger = Ledger::from_json(&earlier.ledger().json()).expect("a ledger");
+    let mut explorer = application("[kill, pause, network]");
+    explorer.inherit(vec![ledger]);
+    for kind in ["lose", "hold", "silence"] {
+        explorer.report.kind_mut(kind).effective = 1;
+    }
+    let trial = explorer.baseline();
+    let plan = plan_of(&explorer, &trial);
+    explorer.learn(&trial, vocabulary(&STEADY[..2], &trial, &plan, &run(&plan)));
+    let pairs = explorer.call_pairs();
+    let due = pairs.iter().filter(|pair| pair.is_due);
+    assert_eq!(
+        Vec::from_iter(due.map(|pair| (&*pair.call.name, pair.disruption))),
+        ["INSERT orders", "SELECT orders"].map(|name| (name, Disruption::Pause))
+    );
+}
