@@ -58,8 +58,8 @@ fn shop(is_idempotent: bool) -> Workdir {
         "version: 1
 roles: {{app: {{count: 1, start: 'python3 {{here}}/shop.py app', ready: {{tcp: 8080}}}}}}
 beside: {{payments: {{start: 'python3 {{here}}/shop.py payments', ready: {{tcp: 8080}}, env: {{IDEMPOTENT: '{env}'}}}}}}
-load: 'python3 shop.py load {{s1.ip}}'
-checks: {{once: {{run: 'python3 shop.py check', retry: false}}}}
+load: 'python3 {{here}}/shop.py load {{s1.ip}}'
+checks: {{once: {{run: 'python3 {{here}}/shop.py check', retry: false}}}}
 "
     );
     workdir.write_file("shop.yaml", &description);

@@ -69,10 +69,16 @@ fn row(base: &CheckBase, injections: &[&Injection], gap: Gap, required: bool) ->
         [server] => format!("{server} was starting"),
         _ => format!("{} were starting", servers.join(", ")),
     });
+    let mut active = injections
+        .iter()
+        .filter(|injection| injection.active_at(gap.from_us + gap.length_us() / 2));
     let reason = match (required, no_quorum) {
         (true, _) if starting.is_some() => starting.as_deref().unwrap_or_default(),
         (true, _) if !failed.is_empty() => &caveat,
         (true, _) => "a quorum was available",
+        (false, _) if active.any(|injection| injection.withholds_calls()) => {
+            "paxosctl held or answered calls"
+        }
         (false, true) => "no quorum was available",
         (false, false) => "the waiting clients could reach no server with a quorum",
     };

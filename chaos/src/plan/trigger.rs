@@ -275,7 +275,10 @@ impl fmt::Display for Activity {
             Activity::Reaches(id) => write!(f, "reaches `{id}`"),
             Activity::Failpoint(failpoint) => write!(f, "{failpoint}"),
             Activity::File(file) => write!(f, "{} `{}`", file.event, file.pattern),
-            Activity::Call(call) => write!(f, "the {} of {}", call.stage.key(), call.pattern),
+            Activity::Call(call) => match call.stage {
+                CallStage::Request => write!(f, "a request of {}", call.pattern),
+                CallStage::Response => write!(f, "a response to {}", call.pattern),
+            },
         }
     }
 }

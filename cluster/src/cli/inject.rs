@@ -156,6 +156,7 @@ fn command(kind: &'static FaultKind) -> Command {
                 .value_delimiter(','),
             ParamType::Flag => argument
                 .long(key.name)
+                .action(ArgAction::Set)
                 .num_args(0)
                 .default_missing_value("true"),
             ParamType::Variables | ParamType::Headers => argument

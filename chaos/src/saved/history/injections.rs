@@ -146,6 +146,11 @@ impl Injection<'_> {
         (self.breaks.iter()).any(|line| matches!(line.action, Action::Responses { .. }))
     }
 
+    /// Whether the fault keeps calls from completing as their callee would have them, until its heal.
+    pub(crate) fn withholds_calls(&self) -> bool {
+        self.answers_calls() || self.call_fault().is_some_and(CallFault::is_lasting)
+    }
+
     /// Describes the injection as `f1 (kill leader: s2)`, naming only the first few nodes or links, and its call.
     pub fn describe(&self) -> String {
         let call = self.call().map(|call| sanitize(&call.to_string()));

@@ -6,7 +6,6 @@ use paxosctl_faults::ServerId;
 use paxosctl_faults::link::{LinkFault, MessageKind, Rule, Side};
 use paxosctl_judge::OrderBy;
 
-use crate::fault::CallFault;
 use crate::name;
 use crate::saved::history::{FaultSpan, ProcessIndex, RunRecord, injections};
 use crate::under_test::{Action, LinkHits, NodeChange};
@@ -120,8 +119,7 @@ fn add_call_faults(record: &RunRecord, cuts: &mut Cuts<Vec<FaultSpan>>) {
         return;
     }
     for injection in injections(&record.actions) {
-        if !injection.answers_calls() && !injection.call_fault().is_some_and(CallFault::is_lasting)
-        {
+        if !injection.withholds_calls() {
             continue;
         }
         let span = FaultSpan {

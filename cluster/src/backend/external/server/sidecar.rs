@@ -63,7 +63,7 @@ enum SidecarState {
 }
 
 /// A warning if running sidecars bridge a partition of the plan: a failover manager would not notice it. A partition
-/// that names some sidecar shows that its author has thought of them.
+/// that names some sidecar shows that its author has thought of them, and the end of a call may be a sidecar.
 pub fn partition_warning(plan: &Plan, sidecars: &[Sidecar]) -> Option<String> {
     let running = sidecars
         .iter()
@@ -74,7 +74,7 @@ pub fn partition_warning(plan: &Plan, sidecars: &[Sidecar]) -> Option<String> {
     let mut partitions = plan
         .faults
         .iter()
-        .filter(|fault| *fault.spec.kind == PARTITION);
+        .filter(|fault| *fault.spec.kind == PARTITION && !fault.spec.on.uses_call());
     let first = names.first()?;
     partitions.find(|fault| !fault.spec.names_node(&|node| names.contains(&node)))?;
     Some(format!(

@@ -307,7 +307,11 @@ impl Triggers {
         journal: &Journal,
     ) -> Option<String> {
         if let Some((matches, wanted)) = self.calls.disarm(id, nodes) {
-            return (matches > 0).then(|| too_few_matches(matches, wanted));
+            return match matches {
+                0 => None,
+                _ if matches < wanted => Some(too_few_matches(matches, wanted)),
+                _ => Some("each matching call fired another trigger".to_owned()),
+            };
         }
         let state = lock(&self.state);
         let Armed { watch, matches, .. } = state.armed.get(&id)?;
