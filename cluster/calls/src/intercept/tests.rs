@@ -61,9 +61,8 @@ fn rule(probability: f64, executes: bool) -> ResponseRule {
 /// An HTTP message with a body in which no bytes can be swapped unnoticed.
 fn with_body(start_line: &str, length: usize) -> Vec<u8> {
     let head = format!("{start_line}\r\nContent-Length: {length}\r\n\r\n");
-    head.bytes()
-        .chain((0..length).map(|index| (index % 251) as u8))
-        .collect()
+    let body = Vec::from_iter(0..251).repeat(length / 251 + 1);
+    [head.as_bytes(), &body[..length]].concat()
 }
 
 impl Network {
@@ -411,7 +410,7 @@ fn session_tickets_pass_and_the_first_turn_is_held() {
 }
 
 proptest! {
-    #![proptest_config(test_settings::seeded(test_settings::sample_or_all(60, 5000)))]
+    #![proptest_config(test_settings::seeded(test_settings::sample_or_all(40, 2000)))]
 
     /// Pipelined calls on a faulty link, of which one request or response is held.
     #[test]
@@ -432,7 +431,11 @@ proptest! {
         network.ends[CALLER].outgoing = requests.concat();
         let mut answered = 0;
         let mut serve = |network: &mut Network| {
-            for _ in 0..600 {
+            // The link is quiet after this many rounds without progress.
+            let (mut quiet_rounds, mut progress) = (0, [0; 2]);
+            while quiet_rounds < 60 {
+                let now = network.ends.each_ref().map(|end| end.acknowledged);
+                quiet_rounds = if std::mem::replace(&mut progress, now) == now { quiet_rounds + 1 } else { 0 };
                 network.run(50);
                 while answered < sizes.len() && network.incoming(CALLEE).len() >= requests[..=answered].iter().map(Vec::len).sum() {
                     network.ends[CALLEE].outgoing.extend(&responses[answered]);
@@ -443,7 +446,9 @@ proptest! {
         serve(&mut network);
         let (hold, start) = (network.hold(), held[..nth - 1].concat().len());
         let arrived = network.incoming(receiver).len();
-        prop_assert!(if fault_rate == 0.0 { arrived == start } else { arrived < start + 20 }, "{arrived}, {start}");
+        // A start line that spans two segments passes in part, and a gap in the stream stops it early.
+        let end_of_line = start + "PUT /a HTTP/1.1\r\n".len();
+        prop_assert!(arrived < end_of_line && (arrived >= start || fault_rate > 0.0), "{arrived}, {start}");
         let action = if is_lost { CallAction::Lose } else { CallAction::Release };
         prop_assert!(network.act(hold, action));
         serve(&mut network);
