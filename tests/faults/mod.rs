@@ -10,6 +10,7 @@ mod growth;
 mod heals;
 mod interactive_disk_faults;
 mod interactive_faults;
+mod intercepted_calls;
 mod io_faults;
 pub mod overlapping_faults;
 mod processes;
