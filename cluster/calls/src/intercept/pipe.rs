@@ -3,7 +3,7 @@
 //! Sequence numbers are those of the sender, so the two ends can go on without the pipe once it is drained. An *offset* counts from the
 //! first byte that the pipe has taken over. Earlier bytes are forwarded as they arrive, and only the receiver acknowledges them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use crate::tracker::segment::{ACK, FIN, PSH, RST, Segment, Window, distance};
 
@@ -12,6 +12,8 @@ pub(super) const MAX_BUFFER_BYTES: usize = 4 << 20;
 /// The receiver's acknowledgements for this many bytes fit into the queue of its device.
 const MAX_IN_FLIGHT_BYTES: u32 = 64 << 10;
 const MAX_SEGMENT_BYTES: i64 = 1448;
+/// The segments that wait for a gap to be filled. The sender retransmits further ones.
+const MAX_EARLY_SEGMENTS: usize = 128;
 
 /// The fields of a segment that concern the pipe's own direction.
 #[derive(Debug)]
@@ -29,6 +31,8 @@ pub(super) struct Pipe {
     start: i64,
     /// The bytes that the receiver has not acknowledged.
     buffer: VecDeque<u8>,
+    /// The segments after a gap by their offsets, each with whether it has a FIN.
+    early: BTreeMap<i64, (Vec<u8>, bool)>,
     has_fin: bool,
     has_reset: bool,
     /// The offset of the next byte to transmit. A FIN occupies one offset.
@@ -50,6 +54,7 @@ impl Pipe {
             origin,
             start: 0,
             buffer: VecDeque::new(),
+            early: BTreeMap::new(),
             has_fin: false,
             has_reset: false,
             sent: 0,
@@ -90,7 +95,7 @@ impl Pipe {
         self.stop = sequence.map(|sequence| self.offset(sequence));
     }
 
-    /// Reads a segment from the sender. Bytes after a gap are dropped, and the sender retransmits them.
+    /// Reads a segment from the sender.
     pub fn receive(&mut self, segment: &Segment) {
         if segment.has(RST) {
             self.has_reset = true;
@@ -107,13 +112,30 @@ impl Pipe {
                 self.push(at + index * MAX_SEGMENT_BYTES, ACK | PSH, bytes.to_vec());
             }
         }
-        if (at..=at + length).contains(&self.end()) && !self.has_fin {
-            let new = &segment.payload[(self.end() - at) as usize..];
-            self.buffer.extend(&new[..new.len().min(self.free_bytes())]);
-            self.has_fin = segment.has(FIN) && self.end() == at + length;
+        if at <= self.end() {
+            self.append(at, segment.payload, segment.has(FIN));
+        } else if (length > 0 || segment.has(FIN)) && self.early.len() < MAX_EARLY_SEGMENTS {
+            self.early
+                .insert(at, (segment.payload.to_vec(), segment.has(FIN)));
+        }
+        while self.early.keys().next().is_some_and(|at| *at <= self.end())
+            && let Some((at, (payload, has_fin))) = self.early.pop_first()
+        {
+            self.append(at, &payload, has_fin);
         }
         if self.is_discarding {
             self.discard();
+        }
+    }
+
+    /// Buffers the new bytes of a segment that starts at or before the buffer's end, as far as they fit.
+    fn append(&mut self, at: i64, payload: &[u8], has_fin: bool) {
+        if let Some(new) = payload.get((self.end() - at) as usize..)
+            && !self.has_fin
+        {
+            let count = new.len().min(self.free_bytes());
+            self.buffer.extend(&new[..count]);
+            self.has_fin = has_fin && count == new.len();
         }
     }
 

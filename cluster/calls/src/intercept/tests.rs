@@ -199,6 +199,22 @@ fn a_large_message_is_held_in_bounded_memory_and_survives_a_paused_receiver() {
 }
 
 #[test]
+fn reordered_segments_of_a_held_message_need_no_retransmission() {
+    let request = with_body("POST /charge HTTP/1.1", 1 << 20);
+    let mut network = armed(Request, "POST *");
+    // The first acknowledgement opens the window for several segments.
+    network.send(CALLER, GET);
+    network.late_rate = 0.3;
+    network.send(CALLER, &request);
+    network.run(1000);
+    let caller = &network.ends[CALLER];
+    assert_eq!(
+        (caller.acknowledged, caller.retransmissions),
+        (caller.outgoing.len(), 0)
+    );
+}
+
+#[test]
 fn a_silent_connection_passes_nothing_until_it_is_reset() {
     let mut network = armed(Response, "*");
     let hold = network.hold_response();
@@ -426,7 +442,7 @@ proptest! {
         let (stage, receiver, held) = if holds_request { (Request, CALLEE, &requests) } else { (Response, CALLER, &responses) };
         let nth = 1 + seed as usize % sizes.len();
         let mut network = Network::new(seed);
-        network.fault_rate = fault_rate;
+        (network.fault_rate, network.late_rate) = (fault_rate, fault_rate);
         network.interceptor.arm(matcher(stage, "*", nth as u64));
         network.ends[CALLER].outgoing = requests.concat();
         let mut answered = 0;

@@ -163,8 +163,10 @@ pub struct Network {
     pub interceptor: Interceptor<()>,
     pub ends: [End; 2],
     pub now_ms: u64,
-    /// The share of the packets that are lost, of those that are duplicated, and of those that are late.
+    /// The share of the packets that are lost, and of those that are duplicated.
     pub fault_rate: f64,
+    /// The share of the packets that others overtake.
+    pub late_rate: f64,
     rng: ChaCha8Rng,
     in_flight: Vec<Packet>,
 }
@@ -181,6 +183,7 @@ impl Network {
             ends: [end(), end()],
             now_ms: 0,
             fault_rate: 0.0,
+            late_rate: 0.0,
             rng: ChaCha8Rng::seed_from_u64(seed),
             in_flight: Vec::new(),
         };
@@ -222,7 +225,7 @@ impl Network {
                 }
             }
             for packet in std::mem::take(&mut self.in_flight) {
-                if self.rng.random_bool(self.fault_rate) {
+                if self.rng.random_bool(self.late_rate) {
                     self.in_flight.push(packet);
                 } else if self
                     .interceptor
