@@ -35,7 +35,6 @@ pub struct Hold<T> {
     pub matcher: String,
     pub tag: T,
     pub name: Name,
-    pub at_us: u64,
 }
 
 /// A message at which its stream has stopped.
@@ -221,7 +220,6 @@ impl<T: Tag> Examiner<T> {
             matcher,
             tag,
             name: message.name.clone(),
-            at_us: now_us,
         });
         Some(stop(Reason::Held(id)))
     }

@@ -25,7 +25,7 @@ use paxosctl_hosts::{HostError, Network};
 
 use super::node_map::{NodeMap, OBSERVER, OPERATOR, PROBER, READER, host_names};
 use crate::sync_util::lock;
-pub use recorder::{HeldCall, LoadTotals};
+pub use recorder::LoadTotals;
 use recorder::{Observer, Recorder};
 use writes::WriteDoubt;
 

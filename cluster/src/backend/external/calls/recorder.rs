@@ -36,11 +36,8 @@ pub struct HeldCall {
     pub matcher: String,
     pub caller: String,
     pub callee: String,
-    pub port: u16,
     /// The name as in the log of calls.
     pub name: String,
-    /// In the plan's time.
-    pub at_us: u64,
 }
 
 /// What is decided at a connection's first SYN.
@@ -187,9 +184,7 @@ impl Recorder {
                 matcher: hold.matcher,
                 caller: self.hosts[route.caller].clone(),
                 callee: route.callee.name(&self.hosts),
-                port: route.port,
                 name: self.kinds.name_of(hold.name, route.port),
-                at_us: hold.at_us.saturating_sub(self.time_zero_us),
             }
         });
         held.collect()
