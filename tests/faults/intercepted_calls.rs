@@ -24,7 +24,7 @@ impl Scenario<'_> {
         workdir.write_file("expected", self.expected);
         let description = format!(
             "version: 1
-roles: {{server: {server}}}
+roles: {{store: {server}}}
 load: './load {{s1.ip}} {{here}}/scenario'
 checks: {{run: 'diff {{here}}/expected seen', retry: false}}
 "
@@ -94,6 +94,20 @@ fn large_messages_arrive_late_and_intact() {
 }
 
 #[apply(costly!)]
+fn a_held_message_survives_a_faulty_link() {
+    run_http(
+        &[
+            "{at: 0s, for: 5s, reorder: {link: load1 <-> s1, within: 2ms, probability: 5%}}",
+            "{at: 0s, for: 5s, duplicate: {link: load1 <-> s1, probability: 5%}}",
+            "{when: {request: {name: POST /up}}, hold: call(), for: 1s}",
+            "{when: {response: {name: POST /down}}, hold: call(), for: 1s}",
+        ],
+        "seq 50000 >part; for path in up down; do post --data-binary @part $url/$path; cmp part body; done; executed",
+        "200 late\n200 late\nexecuted [/up /down]\n",
+    );
+}
+
+#[apply(costly!)]
 fn a_forged_response_reaches_a_caller_that_still_sends() {
     run_http(
         &[
@@ -137,17 +151,17 @@ fn a_pipeline_of_redis_is_cut_at_its_call() {
         server: "{count: 1, start: 'redis-server --protected-mode no', ready: {tcp: 6379}}",
         ping: "redis-cli -e -h $1 ping",
         faults: &[
-            "{when: {request: {name: DECR}}, silence: call(), for: 500ms}",
+            "{when: {request: {name: DECR}}, hold: call(), for: 1s}",
             "{when: {response: {name: INCRBY}}, silence: call(), for: 500ms}",
             "{when: {response: {name: APPEND}}, lose: call()}",
         ],
-        script: r#"for middle in 'DECR n' 'INCRBY n 10'; do
+        script: r#"send() { printf 'INCR n\r\n%s\r\nINCR n\r\n' "$1" >pipeline; cat pipeline >&3; }
+receive() { while read -r line <&3; do echo ${line%?}; [ $line = $1$'\r' ] && break; done; }
 exec 3<>/dev/tcp/$1/6379
-printf 'INCR n\r\n%s\r\nINCR n\r\n' "$middle" >pipeline; cat pipeline >&3
-tr -d '\r' <&3; redis-cli -h $1 get n
-done
+send 'DECR n'; receive :1; redis-cli -h $1 get n; receive :1
+send 'INCRBY n 10'; receive :13; redis-cli -h $1 get n
 redis-cli -h $1 append text x 2>&1; redis-cli -h $1 get text"#,
-        expected: ":1\n1\n:2\n13\nError: Connection reset by peer\nx\n",
+        expected: ":1\n1\n:0\n:1\n:2\n13\nError: Connection reset by peer\nx\n",
     };
     scenario.run(&Workdir::new());
 }
