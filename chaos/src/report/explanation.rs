@@ -27,7 +27,8 @@ impl Explanation {
             )
         });
         let [failing, passing] = self.compared;
-        let without_events = self.events.is_empty().then(|| {
+        let was_compared = failing + passing > 0;
+        let without_events = (was_compared && self.events.is_empty()).then(|| {
             match failing.min(passing) < Explanation::MIN_COMPARED {
                 true => format!(
                     "too few runs to compare their events: {failing} failing and {passing} passing with seeds of their own; minimize for longer"

@@ -36,18 +36,22 @@ impl Experimenter<'_, '_> {
         let bisects = self.limits.is_deterministic && run.plan.stalls.is_none();
         let left = self.limits.time.saturating_sub(self.runner.now());
         let deadline = self.runner.now() + left / if bisects { 3 } else { 2 };
-        let mut experiments = Vec::from_iter(cause(run.plan, run.result).map(|cause| Experiment {
+        let cause = cause(run.plan, run.result);
+        // The events that follow a fault at one call are mostly its own effects, and the key events have them.
+        let compares = cause.is_none();
+        let mut experiments = Vec::from_iter(cause.map(|cause| Experiment {
             conclusion: cause,
             change: "with only that fault".to_owned(),
             rate: [rate.failed, rate.runs],
         }));
         experiments.extend(self.try_variants(original, run.plan, rate, deadline));
         let point_of_no_return = bisects.then(|| self.point_of_no_return(run)).flatten();
+        let comparison = compares.then(|| self.compare(run, rate));
         Explanation {
             rate: [rate.failed, rate.runs],
             experiments,
             point_of_no_return,
-            ..self.compare(run, rate)
+            ..comparison.unwrap_or_default()
         }
     }
 

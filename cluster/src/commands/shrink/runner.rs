@@ -15,7 +15,9 @@ use paxosctl_engine::saved::history::Line;
 use paxosctl_engine::saved::record::{Fact, FailureKind, Record};
 use paxosctl_engine::saved::result::{CheckResult, InconclusiveCause, Outcome, RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
-use paxosctl_search::shrink::flaky::{Runner, Signature, Trace, Trial, reseeded, run_all};
+use paxosctl_search::shrink::flaky::{
+    Runner, Signature, Trace, Trial, reseeded, run_all, sole_call_trigger,
+};
 
 use super::archive::{Archive, FinishedRun};
 use crate::commands::subprocess_run::SubprocessRun;
@@ -30,6 +32,8 @@ const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The most runs in which a minimized plan must fail once with all retries.
 const CONFIRMING_RUNS: u32 = 20;
+/// The same for a fault at one call, which fails in most runs.
+const CONFIRMING_RUNS_OF_CALL: u32 = 4;
 
 /// The text of a plan without its seed, the seed, and the early end of its faults.
 type RunKey = (String, Option<u64>, Option<Duration>);
@@ -130,7 +134,8 @@ impl<'a> SubprocessRunner<'a> {
         if self.retries == Retries::Brief {
             self.retries = Retries::UntilFailure;
         }
-        let mut offsets = (0..CONFIRMING_RUNS).peekable();
+        let runs = sole_call_trigger(plan).map_or(CONFIRMING_RUNS, |_| CONFIRMING_RUNS_OF_CALL);
+        let mut offsets = (0..runs).peekable();
         while offsets.peek().is_some() {
             let plans = offsets.by_ref().take(jobs).map(|it| reseeded(plan, it));
             match run_all(self, plans, jobs, Duration::MAX) {
