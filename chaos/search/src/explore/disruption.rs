@@ -43,7 +43,7 @@ pub(super) enum Batch {
 
 /// The constants of a disruption.
 pub(crate) struct DisruptionSpec {
-    /// Its column in reports, and its key in the ledger.
+    /// Its key in the ledger, and its column in reports. Ten columns must fit a terminal.
     pub name: &'static str,
     pub kind: &'static FaultKind,
     pub(super) batch: Batch,
@@ -73,12 +73,12 @@ impl Disruption {
         const INSTANT: (f64, (f64, f64)) = (0.0, (0.0, 0.0));
         // A hold must outlast the caller's timeout, and a pause its lease. Both are unknown.
         let (name, kind, batch, weight, (seconds, varied_seconds)) = match self {
-            Disruption::LostResponse => ("lost response", &LOSE, Brief, 12, INSTANT),
+            Disruption::LostResponse => ("lost resp", &LOSE, Brief, 12, INSTANT),
             Disruption::GatewayTimeout => ("504", &RESPOND, Brief, 10, INSTANT),
-            Disruption::LostRequest => ("lost request", &LOSE, Brief, 8, INSTANT),
+            Disruption::LostRequest => ("lost req", &LOSE, Brief, 8, INSTANT),
             Disruption::Unavailable => ("503", &RESPOND, Brief, 8, INSTANT),
             Disruption::TooManyRequests => ("429", &RESPOND, Brief, 7, INSTANT),
-            Disruption::ShortHold => ("short hold", &HOLD, Brief, 7, (1.5, (0.3, 3.0))),
+            Disruption::ShortHold => ("hold", &HOLD, Brief, 7, (1.5, (0.3, 3.0))),
             Disruption::Pause => ("pause", &PAUSE, Process, 6, (3.0, (1.0, 12.0))),
             Disruption::Kill => ("kill", &KILL, Process, 6, (0.2, (0.1, 3.0))),
             Disruption::Silence => ("silence", &SILENCE, Brief, 5, (3.0, (1.0, 12.0))),

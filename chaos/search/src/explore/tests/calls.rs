@@ -151,10 +151,14 @@ fn calls_are_swept_first_and_a_pass_has_tried_every_pair() {
     assert!(strategies.contains_key("long pauses") && !strategies.contains_key("lost responses"));
     for (fault, _) in call_faults(&runs) {
         if fault.spec.params.get("execute") == Some(&ParamValue::flag(true)) {
-            assert!([502, 504].contains(&fault.spec.params.count("status")));
+            let status = fault.spec.params.get("status");
+            assert!(matches!(status, Some(ParamValue::Count(502 | 504))));
         }
     }
-    let text = report.brief_text(TerminalStyle::default());
+    let text = report.brief_text(TerminalStyle {
+        width: None,
+        colour: false,
+    });
     for part in [
         "tried 39 of 39 known pairs of call",
         "app -> pay: POST /refund",

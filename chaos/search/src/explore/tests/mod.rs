@@ -176,6 +176,7 @@ fn checked(plan: &Plan, check: &str, outcome: Outcome, message: &str) -> RunResu
         bit: true,
         problem: None,
         links: Vec::new(),
+        call: None,
     });
     result.faults = rows.collect();
     paxosctl_engine::saved::result::upgrade::restore(&mut result);
