@@ -108,6 +108,19 @@ fn a_held_message_survives_a_faulty_link() {
 }
 
 #[apply(costly!)]
+fn a_network_fault_hits_the_call_that_triggers_it() {
+    run_http(
+        &[
+            "{when: {request: {name: POST /a}}, for: 100ms, reset: {link: caller() <-> callee()}}",
+            "{when: {response: {name: POST /b}}, for: 100ms, reset: {link: caller() <-> callee()}}",
+            "{when: {response: {name: POST /c}}, for: 1s, partition: callee() -> caller()}",
+        ],
+        "for path in a b c; do post -d x $url/$path; sleep 0.3; done; executed",
+        "000 prompt\n000 prompt\n200 late\nexecuted [/b /c]\n",
+    );
+}
+
+#[apply(costly!)]
 fn a_forged_response_reaches_a_caller_that_still_sends() {
     run_http(
         &[

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use super::matchers::{Candidate, Matchers};
 use super::response::ForgedResponse;
 use crate::event::{Direction, Name};
+use crate::tracker::segment::{Segment, distance};
 use crate::tracker::{Examination, Message};
 
 /// The length of a provisional hold. A turn then counts as answered. The start of a decoded response passes, since the callee may
@@ -55,6 +56,10 @@ pub(super) enum Reason {
         until_us: u64,
     },
     Held(HoldId),
+    /// The message passes once a retransmission of its start has crossed the link, which may have become faulty meanwhile.
+    Released {
+        resend_us: u64,
+    },
     /// The message never passes, because of a [`Replacement`].
     Replaced,
 }
@@ -110,16 +115,37 @@ impl Decisions {
             let stop = self.stops[direction as usize]?;
             match stop.reason {
                 Reason::Held(id) => Some((id, direction, stop)),
-                Reason::Provisional { .. } | Reason::Replaced => None,
+                Reason::Provisional { .. } | Reason::Released { .. } | Reason::Replaced => None,
             }
         })
     }
 
-    pub fn provisional_until_us(&self) -> Option<u64> {
-        match self.stops[Direction::Response as usize]?.reason {
-            Reason::Provisional { until_us } => Some(until_us),
-            Reason::Held(_) | Reason::Replaced => None,
-        }
+    pub fn release(&mut self, now_us: u64, direction: Direction, stop: Stop) {
+        let reason = Reason::Released { resend_us: now_us };
+        self.stops[direction as usize] = Some(Stop { reason, ..stop });
+    }
+
+    /// Lets a released message pass if this segment has its first byte.
+    pub fn note_arrival(&mut self, direction: Direction, segment: &Segment) {
+        self.stops[direction as usize].take_if(|stop| {
+            let offset = distance(segment.sequence, stop.sequence);
+            matches!(stop.reason, Reason::Released { .. })
+                && (0..segment.payload.len() as i64).contains(&offset)
+        });
+    }
+
+    /// When a provisional hold ends, or a released message is resent.
+    pub fn next_due_us(&self) -> Option<u64> {
+        let times = self
+            .stops
+            .iter()
+            .flatten()
+            .filter_map(|stop| match stop.reason {
+                Reason::Provisional { until_us } => Some(until_us),
+                Reason::Released { resend_us } => Some(resend_us),
+                Reason::Held(_) | Reason::Replaced => None,
+            });
+        times.min()
     }
 }
 

@@ -12,10 +12,10 @@ mod response;
 
 use std::collections::BTreeMap;
 
-use examiner::{Decisions, Examiner, Reason};
+use examiner::{Decisions, Examiner, Reason, Stop};
 pub use examiner::{Hold, HoldId, Tag};
 pub use matchers::{CallFilter, Matcher, ResponseRule, name_matches};
-use relay::{Forged, Mode, Relay};
+use relay::{Forged, Mode, RETRANSMISSION_US, Relay};
 pub use response::ForgedResponse;
 
 use crate::event::Direction;
@@ -25,7 +25,7 @@ use crate::tracker::{Interruption, Key, Message, Segment, Tracker, key};
 /// What happens to a held call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallAction {
-    /// Lets the message pass.
+    /// Lets the message pass, as soon as its link does.
     Release,
     /// Resets both ends.
     Lose,
@@ -45,21 +45,19 @@ struct Interception {
 
 impl Interception {
     fn next_due_us(&self) -> Option<u64> {
-        let provisional = self.decisions.provisional_until_us();
-        provisional
-            .into_iter()
-            .chain(self.relay.next_due_us())
-            .min()
+        let times = [self.decisions.next_due_us(), self.relay.next_due_us()];
+        times.into_iter().flatten().min()
     }
 }
 
-/// After each of its methods, the owner delivers the [forged segments](Interceptor::take_forged).
+/// After each of its methods, the owner delivers the [forged segments](Interceptor::take_forged), and sends the [resent](Interceptor::take_resent) ones.
 #[derive(Debug)]
 pub struct Interceptor<T> {
     pub tracker: Tracker<T>,
     examiner: Examiner<T>,
     interceptions: BTreeMap<Key, Interception>,
     forged: Vec<Forged>,
+    resent: Vec<Forged>,
 }
 
 impl<T: Tag> Interceptor<T> {
@@ -70,6 +68,7 @@ impl<T: Tag> Interceptor<T> {
             examiner: Examiner::new(seed),
             interceptions: BTreeMap::new(),
             forged: Vec::new(),
+            resent: Vec::new(),
         }
     }
 
@@ -110,6 +109,13 @@ impl<T: Tag> Interceptor<T> {
     pub fn take_forged(&mut self, mut deliver: impl FnMut(&Segment)) {
         for forged in self.forged.drain(..) {
             deliver(&forged.segment());
+        }
+    }
+
+    /// Yields the segments that must cross their links like any other, and [arrive](Interceptor::arrive) unless a fault drops them.
+    pub fn take_resent(&mut self, mut send: impl FnMut(&Segment)) {
+        for resent in self.resent.drain(..) {
+            send(&resent.segment());
         }
     }
 
@@ -156,8 +162,11 @@ impl<T: Tag> Interceptor<T> {
             key if self.interceptions.contains_key(&key) => (Direction::Request, key),
             _ => (Direction::Response, key(segment.to, segment.from)),
         };
-        if self.is_silent(key) {
-            return false;
+        if let Some(interception) = self.interceptions.get_mut(&key) {
+            if interception.relay.mode() == Mode::Silent {
+                return false;
+            }
+            interception.decisions.note_arrival(direction, segment);
         }
         self.tracker.delivered(now_us, segment);
         self.examine(now_us, key);
@@ -208,7 +217,7 @@ impl<T: Tag> Interceptor<T> {
                 decisions.replace(direction, stop, response)
             }
             CallAction::Release | CallAction::Respond(_) => {
-                decisions.stops[direction as usize] = None
+                decisions.release(now_us, direction, stop)
             }
         }
         self.examine(now_us, key);
@@ -238,11 +247,6 @@ impl<T: Tag> Interceptor<T> {
             self.examine(now_us, key);
             self.flush(now_us, key);
         }
-    }
-
-    fn is_silent(&self, key: Key) -> bool {
-        (self.interceptions.get(&key))
-            .is_some_and(|interception| interception.relay.mode() == Mode::Silent)
     }
 
     /// Lets the pending messages of a connection pass up to its stops. At the first stop, the connection gets a relay.
@@ -324,8 +328,17 @@ impl<T: Tag> Interceptor<T> {
                 *decisions = Decisions::default();
             }
         }
-        for (direction, stop) in Direction::BOTH.into_iter().zip(decisions.stops) {
+        for (direction, stop) in Direction::BOTH.into_iter().zip(&mut decisions.stops) {
             relay.stop_at(direction, stop.map(|stop| stop.sequence));
+            if let Some(Stop {
+                reason: Reason::Released { resend_us },
+                ..
+            }) = stop
+                && *resend_us <= now_us
+            {
+                *resend_us = now_us + RETRANSMISSION_US;
+                relay.resend(direction, &mut self.resent);
+            }
         }
         relay.flush(now_us, &mut self.forged);
         if relay.mode() == Mode::Reset {

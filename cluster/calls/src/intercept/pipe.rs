@@ -219,6 +219,33 @@ impl Pipe {
         self.push(self.acknowledged() - 1, ACK, Vec::new());
     }
 
+    /// The first held segment, if it has arrived.
+    pub fn first_held(&self) -> Option<Piece> {
+        let stop = self.stop?;
+        let held = self
+            .buffer
+            .iter()
+            .skip(usize::try_from(stop - self.start).ok()?);
+        let payload = Vec::from_iter(held.take(MAX_SEGMENT_BYTES as usize).copied());
+        (!payload.is_empty()).then(|| Piece {
+            sequence: self.sequence(stop),
+            flags: ACK | PSH,
+            payload,
+        })
+    }
+
+    /// The acknowledgement number and the window field that the receiver has last sent.
+    pub fn receiver_fields(&self) -> (u32, u16) {
+        (
+            self.window.acknowledged,
+            self.window_field(self.window.bytes as usize),
+        )
+    }
+
+    fn window_field(&self, bytes: usize) -> u16 {
+        u16::try_from(bytes >> self.window.shift).unwrap_or(u16::MAX)
+    }
+
     /// Resets the receiver, which accepts only the exact number of its next byte (RFC 5961, section 3).
     pub fn reset(&mut self) -> Vec<Piece> {
         self.push(self.sent, RST, Vec::new());
@@ -268,8 +295,7 @@ impl Pipe {
             acknowledged => acknowledged.max(self.received()),
         };
         let bytes = self.free_bytes().min(self.window.bytes as usize);
-        let window = u16::try_from(bytes >> self.window.shift).unwrap_or(u16::MAX);
-        let fields = (self.sequence(acknowledged), window);
+        let fields = (self.sequence(acknowledged), self.window_field(bytes));
         (fields, self.advertised.replace(fields) != Some(fields))
     }
 }

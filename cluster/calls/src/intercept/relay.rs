@@ -10,7 +10,7 @@ use crate::event::Direction;
 use crate::tracker::segment::{Segment, Window};
 
 /// Linux's minimum retransmission timeout.
-const RETRANSMISSION_US: u64 = 200_000;
+pub(super) const RETRANSMISSION_US: u64 = 200_000;
 /// The silence after which an end that owes a segment is taken for gone.
 const GIVE_UP_US: u64 = 120_000_000;
 
@@ -104,6 +104,18 @@ impl Relay {
     fn reset_receiver(&mut self, index: usize, output: &mut Vec<Forged>) {
         let pieces = self.pipes[index].reset();
         self.emit(index, pieces, (0, 0), output);
+    }
+
+    /// Repeats the first held segment of a direction, as its sender would.
+    pub fn resend(&self, direction: Direction, output: &mut Vec<Forged>) {
+        let index = direction as usize;
+        let pieces = Vec::from_iter(self.pipes[index].first_held());
+        self.emit(
+            index,
+            pieces,
+            self.pipes[1 - index].receiver_fields(),
+            output,
+        );
     }
 
     /// Resets the callee, and ends its stream with `bytes` at a sequence number. Returns false if earlier bytes are still missing.

@@ -156,7 +156,7 @@ fn a_late_response_is_acknowledged_and_precedes_the_close() {
     let mut network = armed(Response, "POST /charge");
     let hold = network.hold_response();
     network.ends[CALLEE].is_closed = true;
-    network.run(200_000);
+    network.run(2000);
     assert_eq!(
         (network.incoming(CALLER).len(), network.log().len()),
         (0, 0)
@@ -173,7 +173,7 @@ fn a_late_response_is_acknowledged_and_precedes_the_close() {
         (network.incoming(CALLER), network.ends[CALLER].has_fin),
         (OK, true)
     );
-    assert_eq!(network.log(), ["POST /charge: Success at 200021"]);
+    assert_eq!(network.log(), ["POST /charge: Success at 2022"]);
     assert!(!network.is_relayed());
 }
 
@@ -273,15 +273,31 @@ fn the_response_of_a_killed_callee_precedes_its_reset() {
         (network.incoming(CALLER), network.resets()),
         (OK, [true; 2])
     );
-    assert_eq!(network.log(), ["POST /charge: Success at 31"]);
+    assert_eq!(network.log(), ["POST /charge: Success at 32"]);
+}
+
+#[test]
+fn a_released_response_waits_for_its_link() {
+    let mut network = armed(Response, "*");
+    let hold = network.hold_response();
+    network.is_cut = true;
+    network.act(hold, CallAction::Release);
+    network.run(1090);
+    assert_eq!(network.incoming(CALLER), b"");
+    network.is_cut = false;
+    network.run(200);
+    assert_eq!(network.incoming(CALLER), OK);
+    assert_eq!(network.log(), ["POST /charge: Success at 1221"]);
 }
 
 #[test]
 fn a_release_to_a_vanished_host_ends() {
     let mut network = armed(Response, "*");
     let hold = network.hold_response();
-    network.fault_rate = 1.0;
-    network.act(hold, CallAction::Release);
+    network.interceptor.act(0, hold, &CallAction::Release);
+    network.run(1);
+    network.is_cut = true;
+    assert!(network.is_relayed());
     network.run(121_000);
     assert!(!network.is_relayed());
 }

@@ -45,6 +45,8 @@ pub trait SegmentObserver: Debug + Send {
 pub struct Effects {
     /// Frames that are delivered at once, without any fault, and that the observer is not shown.
     pub frames: Vec<Vec<u8>>,
+    /// Frames that enter their links as if their sources had sent them. The observer is shown only their arrival.
+    pub resent: Vec<Vec<u8>>,
     /// It stays in force until the observer changes it.
     pub wake_at: Option<Duration>,
 }

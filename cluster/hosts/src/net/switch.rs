@@ -387,7 +387,11 @@ impl Switch {
         let Some(to) = to else {
             return self.forward_unassigned(from, address, frame);
         };
-        let route = self.route(LinkId { from, to }, frame);
+        self.enter_link(LinkId { from, to }, frame);
+    }
+
+    fn enter_link(&mut self, way: LinkId, frame: &[u8]) {
+        let route = self.route(way, frame);
         if !self.reset_idle(route.way, frame) {
             self.enter_side(route, Side::Send, frame);
         }
@@ -511,14 +515,6 @@ impl Switch {
     /// Delivers a frame that the switch generated. A host that is not reading misses it, like any packet.
     fn inject(&mut self, host: usize, frame: &[u8]) {
         self.write(host, frame);
-    }
-
-    /// Hands a frame to a host, and returns whether the host or the observer took it.
-    fn write(&mut self, host: usize, frame: &[u8]) -> bool {
-        let passes = self.show(frame, |tap, at, segment, effects| {
-            tap.arrive(at, segment, effects)
-        });
-        passes == Some(false) || self.write_device(host, frame)
     }
 
     /// Passes a frame on from one side of its link.

@@ -36,6 +36,16 @@ impl Tag for () {
 struct Packet(Segment<'static>, Vec<u8>);
 
 impl Packet {
+    fn new(segment: &Segment) -> Packet {
+        Packet(
+            Segment {
+                payload: &[],
+                ..*segment
+            },
+            segment.payload.to_vec(),
+        )
+    }
+
     fn segment(&self) -> Segment<'_> {
         Segment {
             payload: &self.1,
@@ -167,6 +177,7 @@ pub struct Network {
     pub fault_rate: f64,
     /// The share of the packets that others overtake.
     pub late_rate: f64,
+    pub is_cut: bool,
     rng: ChaCha8Rng,
     in_flight: Vec<Packet>,
 }
@@ -184,6 +195,7 @@ impl Network {
             now_ms: 0,
             fault_rate: 0.0,
             late_rate: 0.0,
+            is_cut: false,
             rng: ChaCha8Rng::seed_from_u64(seed),
             in_flight: Vec::new(),
         };
@@ -242,23 +254,28 @@ impl Network {
         self.interceptor
             .sent(self.now_ms * 1000, &packet.segment(), || ());
         self.deliver_forged();
+        self.enter_link(packet);
+    }
+
+    fn enter_link(&mut self, packet: Packet) {
+        if self.is_cut {
+            return;
+        }
         let [is_lost, is_duplicated] = [(); 2].map(|()| self.rng.random_bool(self.fault_rate));
         let copies = usize::from(!is_lost) + usize::from(is_duplicated);
         self.in_flight.extend(std::iter::repeat_n(packet, copies));
     }
 
     fn deliver_forged(&mut self) {
-        let mut packets = Vec::new();
-        self.interceptor.take_forged(|segment| {
-            packets.push(Packet(
-                Segment {
-                    payload: &[],
-                    ..*segment
-                },
-                segment.payload.to_vec(),
-            ));
-        });
-        packets.iter().for_each(|packet| self.deliver(packet));
+        let (mut forged, mut resent) = (Vec::new(), Vec::new());
+        self.interceptor
+            .take_forged(|segment| forged.push(Packet::new(segment)));
+        self.interceptor
+            .take_resent(|segment| resent.push(Packet::new(segment)));
+        forged.iter().for_each(|packet| self.deliver(packet));
+        resent
+            .into_iter()
+            .for_each(|packet| self.enter_link(packet));
     }
 
     fn deliver(&mut self, packet: &Packet) {

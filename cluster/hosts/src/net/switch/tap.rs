@@ -53,21 +53,43 @@ impl Switch {
 
     fn deliver_forged(&mut self) {
         for frame in std::mem::take(&mut self.effects.frames) {
-            let Some(segment) = Segment::parse(&frame) else {
-                continue;
-            };
-            let TcpSegment { from, to, .. } = segment.fields();
-            if let [Some(&from), Some(&to)] = [from, to].map(|end| self.by_address.get(end.ip())) {
+            if let Some((way, segment)) = self.link_of(&frame) {
                 if segment.is_reset() {
-                    self.connections.close(LinkId { from, to }, &segment);
+                    self.connections.close(way, &segment);
                 }
-                self.write_device(to, &frame);
+                self.write_device(way.to, &frame);
+            }
+        }
+        for frame in std::mem::take(&mut self.effects.resent) {
+            if let Some((way, _)) = self.link_of(&frame) {
+                self.enter_link(way, &frame);
             }
         }
     }
 
+    fn link_of<'a>(&self, frame: &'a [u8]) -> Option<(LinkId, Segment<'a>)> {
+        let segment = Segment::parse(frame)?;
+        let TcpSegment { from, to, .. } = segment.fields();
+        let [from, to] = [from, to].map(|end| self.by_address.get(end.ip()).copied());
+        Some((
+            LinkId {
+                from: from?,
+                to: to?,
+            },
+            segment,
+        ))
+    }
+
+    /// Hands a frame to a host, and returns whether the host or the observer took it.
+    pub(super) fn write(&mut self, host: usize, frame: &[u8]) -> bool {
+        let passes = self.show(frame, |tap, at, segment, effects| {
+            tap.arrive(at, segment, effects)
+        });
+        passes == Some(false) || self.write_device(host, frame)
+    }
+
     /// Hands a frame to a host without showing it, and returns whether the host took it.
-    pub(super) fn write_device(&self, host: usize, frame: &[u8]) -> bool {
+    fn write_device(&self, host: usize, frame: &[u8]) -> bool {
         let device = self.hosts[host].device.as_ref();
         device.is_some_and(|device| nix::unistd::write(device, frame).is_ok())
     }

@@ -259,6 +259,7 @@ impl Observer {
         recorder.record_ended();
         let interceptor = &mut recorder.interceptor;
         interceptor.take_forged(|segment| effects.frames.push(encode(segment)));
+        interceptor.take_resent(|segment| effects.resent.push(encode(segment)));
         effects.wake_at = interceptor.next_due_us().map(Duration::from_micros);
         if interceptor.has_holds() && !std::mem::replace(&mut recorder.is_signaled, true) {
             let _ = self.wakeup.write(1);
