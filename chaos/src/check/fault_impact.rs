@@ -113,7 +113,15 @@ pub(super) fn why_ineffective(
         let (from, to) = generation_range(injection);
         return (impact.hits(injection.fault, from, to) == 0).then(|| {
             let hint = missed_calls::hint(base, injection);
-            format!("it matched no plain HTTP call while it lasted{hint}")
+            match base
+                .fault_of(injection)
+                .is_some_and(|fault| fault.spec.is_partial())
+            {
+                true => {
+                    format!("its `probability` chose no plain HTTP call, or none matched{hint}")
+                }
+                false => format!("it matched no plain HTTP call while it lasted{hint}"),
+            }
         });
     }
     if injection.is_link_fault() {

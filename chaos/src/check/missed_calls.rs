@@ -6,7 +6,7 @@ use paxosctl_judge::OrderBy;
 use paxosctl_text::sanitize;
 
 use super::CheckBase;
-use crate::fault::{CallPattern, CallSelector, Selector};
+use crate::fault::{CallFault, CallPattern, CallSelector, FaultEffect, Selector};
 use crate::saved::history::Injection;
 use crate::saved::record::{CallKind, CallLevel, CallOrigin};
 
@@ -33,20 +33,29 @@ fn seen_calls(base: &CheckBase, injection: &Injection) -> Option<String> {
         name: Some(kind.name.clone()),
     });
     let nearest = nearest(pattern, seen.collect());
+    let scope = match fault.spec.effect() {
+        FaultEffect::Call(CallFault::Respond(_)) => "; `respond` waits only for plain HTTP calls",
+        _ => "",
+    };
     Some(match nearest.as_slice() {
         [] => "; the run made no call between two hosts".to_owned(),
-        calls => sanitize(&format!("; the nearest calls were {}", calls.join(", "))),
+        calls => sanitize(&format!(
+            "{scope}; the nearest calls were {}",
+            calls.join(", ")
+        )),
     })
 }
 
-/// The calls with the very name come first, then those between the same parties, by the similarity of their names.
+/// The calls whose names begin with the wanted name come first, then those between the same parties, by the similarity of their names.
 fn nearest(pattern: &CallPattern, seen: BTreeSet<CallPattern>) -> Vec<String> {
     let mut ranked = Vec::from_iter(seen.into_iter().map(|call| {
         let parties = [(&pattern.from, &call.from), (&pattern.to, &call.to)];
         let differs = parties.map(|(wanted, own)| wanted.is_some() && wanted != own);
         let names = pattern.name.as_deref().zip(call.name.as_deref());
         let distance = names.map_or(0, |(wanted, own)| strsim::levenshtein(wanted, own));
-        ((distance > 0, differs.contains(&true), distance), call)
+        let is_prefix =
+            names.is_none_or(|(wanted, own)| own.starts_with(wanted.trim_end_matches('*')));
+        ((!is_prefix, differs.contains(&true), distance), call)
     }));
     ranked.order_by(|(rank, _)| *rank);
     let nearest = ranked.iter().take(MAX_LISTED);

@@ -156,6 +156,14 @@ pub fn resolve_in(
         Selector::Nodes(nodes) => {
             let mut found = resolver.nodes(nodes, &BTreeSet::new())?;
             if spec.effect().terminates_processes() {
+                if let (NodeSelector::Caller, [load]) = (nodes, &found[..])
+                    && view.loads.contains(load)
+                {
+                    let reason = format!(
+                        "the caller was {load}, and a load cannot be killed, stopped or restarted"
+                    );
+                    return Err(ResolveError(reason));
+                }
                 found.retain(|node| !view.loads.contains(node));
             }
             non_empty(found, nodes).map(ResolvedTarget::Nodes)

@@ -60,7 +60,7 @@ reasons! {
     EndedEarly "ended-early" Likely "The run ended before the check had its evidence."
         "Let the run finish, with traffic that lasts beyond the plan's time limits.";
     FaultNotInjected "fault-not-injected" Likely "A fault's trigger never fired, or its target was not found."
-        "Compare the trigger with the logs, and lengthen the traffic. If the leader was unknown, inject the fault later or name a server.";
+        "Compare the trigger with the logs or the report's calls, and lengthen the traffic. If the leader was unknown, inject the fault later or name a server.";
     FaultIneffective "fault-ineffective" Likely "A fault failed or had no effect, or too few random faults had one."
         "If an action or a fault failed, fix the quoted error. If it had no effect, aim it at a running server, or at a link, port or file that is in use. For `random`, try another seed or a longer period.";
     JoinUnconfirmed "join-unconfirmed" Possible "Nothing shows that any server joined a cluster that began with one member."

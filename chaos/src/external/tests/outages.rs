@@ -22,7 +22,7 @@ use crate::workload::{self, Model, OpKind, Operation};
 /// - operations, as `CLIENT[@SERVER] FROM[..TO/STEP][+LATENCY] OPERATION [KEY]`. `!` after the operation marks an error, `?` an unknown
 ///   outcome, and `~` a refusal. `load1` has three sessions, and s1 is the server of `ann`;
 /// - `kill SERVERS FROM..TO`, `refuse FROM..TO`, `sidecar FROM..TO` and `exit FROM..TO`, for a sidecar or a client that is down;
-/// - `hold CALLER->CALLEE FROM..TO`, for a held call;
+/// - `hold CALLER->CALLEE FROM..TO`, for a held call, and `lose CALLER->CALLEE AT` for a lost one;
 /// - `sharded`, `failover` for a client that knows all servers, and `fixed` for one that knows only s1.
 #[rustfmt::skip]
 const TABLE: &[(&str, &str, &str)] = &[
@@ -77,6 +77,9 @@ const TABLE: &[(&str, &str, &str)] = &[
     // A held call may cut its own link, and leaves the quorum.
     ("hold probe->s1 1000..4000; fixed; probe 900 write; probe 1100..4000/100 write!; probe 4100..12100/100 write", "holds 0 101", "holds 0 101"),
     ("hold s1->s3 1000..4000; bob@s2 900 write; bob@s2 1100..4000/100 write!; bob@s2 4100 write", "violated 2801 3200", "holds 0 101"),
+    // A lost call restarts the clock.
+    ("lose probe->s1 1000; lose probe->s1 2500; probe 900 write; probe 1100..4000/100 write!; probe 4100..12100/100 write", "holds 1401 1600", "holds 1401 1600"),
+    ("lose probe->s1 1000; probe 900 write; probe 1100..4000/100 write!; probe 4100..12100/100 write", "violated 2801 3100", "violated 2801 3100"),
     // A recovery runs from the heal until a write succeeds that was invoked since the fault began.
     ("kill s1 1000..1500; probe@s2 900 write; probe@s2 1000..7500/100 write!; probe@s2 7500..12100/100 write", "violated 6401 6600", "violated 5901 6001"),
     ("kill s1 1000..4000; probe@s2 900 write; probe@s2 1000..5000/100 write!; probe@s2 5000..12100/100 write", "violated 3901 4100", "holds 901 1001"),
@@ -213,6 +216,15 @@ fn hold(run: &mut SyntheticRun, link: &str, during: (u64, u64)) {
     }
 }
 
+fn lose(run: &mut SyntheticRun, link: &str, at_ms: u64) {
+    hold(run, link, (at_ms, at_ms));
+    run.lines.pop();
+    if let Some(Line::Action(injection)) = run.lines.last_mut() {
+        let fault = Some(CallFault::Lose);
+        injection.action = Action::Call { trigger: 0, fault };
+    }
+}
+
 fn refuse(run: &mut SyntheticRun, during: (u64, u64)) {
     let [id, from, to] = [&format!("f{}", during.0), "*", "*"].map(str::to_owned);
     let (kinds, types) = Default::default();
@@ -245,6 +257,7 @@ pub(super) fn run_of(history: &str) -> SyntheticRun {
             ["kill", servers, during] => kill(&mut run, servers, span(during)),
             ["refuse", during] => refuse(&mut run, span(during)),
             ["hold", link, during] => hold(&mut run, link, span(during)),
+            ["lose", link, at] => lose(&mut run, link, at.parse().expect("a time")),
             ["sidecar", during] => {
                 let state = |at_ms: u64, is_up| SidecarState {
                     at_us: at_ms * 1_000,

@@ -10,7 +10,7 @@ use crate::plan::node_names::NodeNames;
 use crate::plan::raw::{KeyMap, RawEntry, RawFault};
 use crate::plan::reader::Reader;
 
-pub(super) const PATTERN_KEYS: [&str; 3] = ["from", "to", "name"];
+pub(super) const PATTERN_KEYS: [&str; 3] = ["to", "from", "name"];
 
 const TRIGGER_HELP: &str = "add when: {request: {to: db}} or when: {response: {to: db}}";
 
@@ -114,6 +114,11 @@ pub(super) fn check_call_use(reader: &mut Reader, raw: &RawFault, kind: &RawEntr
         let message = "`trigger()` is ambiguous for a call";
         reader.error(span, message, "write caller() or callee()");
     }
+    if *on == Selector::Calls(CallSelector::Matching(CallPattern::default())) {
+        let message = "`respond` does not say which calls it answers";
+        let help = "write call: call() for the call that fires the trigger, or `to` or `name` for the later calls";
+        reader.error(span, message, help);
+    }
     let FaultEffect::Call(effect) = fault.spec.effect() else {
         return;
     };
@@ -164,6 +169,7 @@ mod tests {
             r#"{when: {request: {to: s1}}, for: 1s, partition: "caller() | callee()"}"#,
             r#"{when: {request: {to: s1}}, respond: {call: call(), status: 504, execute: true}}"#,
             r#"{when: {request: {to: s1}}, respond: {call: call()}}"#,
+            r#"{when: {request: {to: s1}}, respond: call()}"#,
             r#"{at: 1s, respond: {}}"#,
             r#"{at: 1s, for: 3s, respond: {to: s1, name: "POST /a*", status: 200, headers: {Retry-After: 1, A: "b=c"}, body: "{“a”: 1}", probability: 50%}}"#,
         ] {
@@ -241,6 +247,10 @@ mod tests {
             (
                 r#"{at: 1s, respond: {headers: {a: "b\r\nc: d"}}}"#,
                 "`a` is not a valid header",
+            ),
+            (
+                "{when: {request: {}}, respond: {status: 500}}",
+                "`respond` does not say which calls it answers",
             ),
         ] {
             assert_eq!(messages("system: etcd", fault), [expected]);

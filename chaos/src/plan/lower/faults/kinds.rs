@@ -44,6 +44,9 @@ pub(super) fn fault_spec(
             Some(kind.default_params()),
         ),
         SelectorKind::Call => (read_held_call(reader, *entry), Some(kind.default_params())),
+        SelectorKind::Calls if entry.value.text() == Some("call()") => {
+            (read_held_call(reader, *entry), Some(kind.default_params()))
+        }
         SelectorKind::Calls => {
             let key_map = read_key_map(reader, kind, entry)?;
             (

@@ -112,6 +112,7 @@ pub(super) fn cuts(
 }
 
 /// A link may be cut while we hold or answer its calls, since its nodes may depend on that one connection. It never certainly is.
+/// A lost call cuts it for an instant, so that an outage counts from the last of a series.
 fn add_call_faults(record: &RunRecord, cuts: &mut Cuts<Vec<FaultSpan>>) {
     let is_on_calls =
         |action: &Action| matches!(action, Action::Call { .. } | Action::Responses { .. });
@@ -119,11 +120,12 @@ fn add_call_faults(record: &RunRecord, cuts: &mut Cuts<Vec<FaultSpan>>) {
         return;
     }
     for injection in injections(&record.actions) {
-        if !injection.withholds_calls() {
+        if !injection.answers_calls() && injection.call_fault().is_none() {
             continue;
         }
         let span = FaultSpan {
-            to_us: injection.healed_us().unwrap_or(u64::MAX),
+            to_us: (injection.healed_us())
+                .map_or(u64::MAX, |at_us| at_us.max(injection.begun_us() + 1)),
             ..FaultSpan::open(injection.begun_us(), u64::MAX)
         };
         let links = injection.breaks.iter().flat_map(|line| &line.resolved);
