@@ -14,7 +14,11 @@ pub(super) fn call_rows(base: &CheckBase) -> Vec<CallRow> {
     let Some(log) = &base.circumstances.calls else {
         return Vec::new();
     };
-    let injections = || base.injections.iter();
+    let injections = || {
+        base.injections
+            .iter()
+            .filter(|injection| injection.was_attempted())
+    };
     let from_us = injections().map(|injection| injection.begun_us()).min();
     let to_us = injections()
         .map(|injection| injection.healed_us().unwrap_or(u64::MAX))

@@ -176,6 +176,8 @@ pub struct Watch {
     pub activity: Activity,
     /// The occurrence that fires, counted from 1 since the arming.
     pub occurrence: u64,
+    /// The same for the next arming, if there is one. A trigger on calls is armed again before its caller can retry.
+    pub next_occurrence: Option<u64>,
     /// The time from the occurrence until the fault is due.
     pub delay: Duration,
     /// Whether only plain HTTP calls match, because the fault answers the call.

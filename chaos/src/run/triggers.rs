@@ -164,11 +164,16 @@ impl Run<'_> {
         if let TriggerEvent::Match(wanted) = &state.trigger.event {
             let fault = &self.plan.faults[index];
             // Not the generator of the fault's target, whose choice must be independent.
-            let mut rng = injection_rng(self.seed, &format!("{} when", fault.id), state.number);
+            let occurrence = |number| {
+                let mut rng = injection_rng(self.seed, &format!("{} when", fault.id), number);
+                firing_occurrence(wanted, rng.random())
+            };
+            let has_next = fault.rearms() && state.number < fault.times;
             let watch = Watch {
                 server: wanted.server.to_string(),
                 activity: wanted.activity.clone(),
-                occurrence: firing_occurrence(wanted, rng.random()),
+                occurrence: occurrence(state.number),
+                next_occurrence: has_next.then(|| occurrence(state.number + 1)),
                 delay: fault.at,
                 needs_http: matches!(
                     fault.spec.effect(),
@@ -262,7 +267,7 @@ impl Run<'_> {
     }
 
     /// Releases the thread, file operation or call that was held for an injection, unless that is still in progress. A stop needs its
-    /// server to run and to finish its calls. A stall, a `hold` and a `silence` keep what they hold until their heal.
+    /// server to run and to finish its calls. A stall holds its thread until its heal, and a fault on a call ends the hold itself.
     pub(super) fn after_injection(
         &mut self,
         injection: InjectionId,
@@ -272,7 +277,7 @@ impl Run<'_> {
         let fault = &self.plan.faults[injection.fault];
         let keeps_hold = match fault.spec.effect() {
             FaultEffect::Stop => false,
-            FaultEffect::Call(call_fault) => call_fault.is_lasting(),
+            FaultEffect::Call(_) => true,
             effect if effect.is_maintenance() && fault.awaited_call().is_some() => false,
             _ => self.has_job(injection) || fault.is_stall(),
         };

@@ -25,32 +25,56 @@ pub struct CallTriggers {
 
 #[derive(Debug)]
 struct Armed {
-    matcher: String,
+    matcher: Matcher,
     stage: CallStage,
-    occurrence: u64,
+    next_occurrence: Option<u64>,
+    /// Whether the previous fault has armed it, and the run loop is yet to.
+    is_early: bool,
     held: Option<(HoldId, HeldCall)>,
 }
 
 impl CallTriggers {
     pub fn arm(&mut self, id: usize, watch: &Watch, call: &CallActivity, nodes: &Nodes) {
+        if let Some(armed) = self.armed.get_mut(&id).filter(|armed| armed.is_early) {
+            (armed.is_early, armed.next_occurrence) = (false, watch.next_occurrence);
+            return;
+        }
         self.disarm(id, nodes);
-        self.armings += 1;
-        let armed = Armed {
-            matcher: self.armings.to_string(),
-            stage: call.stage,
-            occurrence: watch.occurrence,
-            held: None,
-        };
-        self.unsent.push(Matcher {
-            id: armed.matcher.clone(),
+        let matcher = Matcher {
+            id: self.next_id(),
             filter: call_filter(&call.pattern, watch.needs_http, nodes),
             stage: match call.stage {
                 CallStage::Request => Stage::Request,
                 CallStage::Response => Stage::Response,
             },
             nth: watch.occurrence,
-        });
+        };
+        self.unsent.push(matcher.clone());
+        let armed = Armed {
+            matcher,
+            stage: call.stage,
+            next_occurrence: watch.next_occurrence,
+            is_early: false,
+            held: None,
+        };
         self.armed.insert(id, armed);
+    }
+
+    fn next_id(&mut self) -> String {
+        self.armings += 1;
+        self.armings.to_string()
+    }
+
+    /// Ends a firing. The next one is armed at once, since the caller may retry as soon as its call ends.
+    fn end_firing(&mut self, id: usize, nodes: &Nodes) {
+        if let Some(mut armed) = self.armed.remove(&id)
+            && let Some(nth) = armed.next_occurrence.take()
+        {
+            (armed.matcher.id, armed.matcher.nth) = (self.next_id(), nth);
+            (armed.is_early, armed.held) = (true, None);
+            nodes.calls().arm(vec![armed.matcher.clone()]);
+            self.armed.insert(id, armed);
+        }
     }
 
     /// Takes the calls that the switch has held. Each raises an observation, which wakes the run loop.
@@ -60,7 +84,7 @@ impl CallTriggers {
         }
         for held in nodes.calls().take_held() {
             let mut all = self.armed.values_mut();
-            let Some(armed) = all.find(|armed| armed.matcher == held.matcher) else {
+            let Some(armed) = all.find(|armed| armed.matcher.id == held.matcher) else {
                 nodes.calls().act(held.hold, CallAction::Release);
                 continue;
             };
@@ -90,8 +114,8 @@ impl CallTriggers {
             nodes.calls().act(hold, CallAction::Release);
             return None;
         }
-        self.unsent.retain(|matcher| matcher.id != armed.matcher);
-        Some((nodes.calls().disarm(&armed.matcher), armed.occurrence))
+        self.unsent.retain(|matcher| matcher.id != armed.matcher.id);
+        Some((nodes.calls().disarm(&armed.matcher.id), armed.matcher.nth))
     }
 
     /// Applies a fault to a trigger's call. `None` is the heal, which succeeds even if the caller has given up meanwhile.
@@ -109,10 +133,10 @@ impl CallTriggers {
                 Some(CallAction::Respond(forged_response(response)))
             }
         };
-        let is_applied = action.is_none_or(|action| nodes.calls().act(hold, action));
         if !fault.is_some_and(CallFault::is_lasting) {
-            self.armed.remove(&id);
+            self.end_firing(id, nodes);
         }
+        let is_applied = action.is_none_or(|action| nodes.calls().act(hold, action));
         vec![if is_applied || fault.is_none() {
             NodeChange::Intercepted { node: call.caller }
         } else {
