@@ -13,11 +13,15 @@ use paxosctl_engine::fault::{CallStage, FaultKind, FaultSpec, NodeSelector, Para
 /// The kinds that only a sweep of calls injects.
 pub(crate) static CALL_KINDS: [&FaultKind; 4] = [&LOSE, &HOLD, &SILENCE, &RESPOND];
 
+pub(super) const REPEATED_LOSSES: u32 = 20;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Disruption {
     LostRequest,
     LostResponse,
+    /// Many lost requests in a row. An error path that leaks a slot of a pool shows only once the pool is empty.
+    RepeatedLoss,
     ShortHold,
     LongHold,
     Silence,
@@ -31,19 +35,21 @@ pub(crate) enum Disruption {
 }
 
 /// The disruptions that share a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Batch {
     /// They affect one connection for a short time, and so overlap.
     Brief,
     /// They would make a run of brief disruptions much longer.
     Lasting,
+    /// They leave no call of their name to any other trigger.
+    Series,
     /// They take a whole server away. A restart must not meet the triggers of the others, which would break the calls of its start.
     Process,
 }
 
 /// The constants of a disruption.
 pub(crate) struct DisruptionSpec {
-    /// Its key in the ledger, and its column in reports. Ten columns must fit a terminal.
+    /// Its key in the ledger, and its column in reports. The columns must fit a terminal.
     pub name: &'static str,
     pub kind: &'static FaultKind,
     pub(super) batch: Batch,
@@ -55,9 +61,10 @@ pub(crate) struct DisruptionSpec {
 }
 
 impl Disruption {
-    pub const ALL: [Disruption; 10] = [
+    pub const ALL: [Disruption; 11] = [
         Disruption::LostRequest,
         Disruption::LostResponse,
+        Disruption::RepeatedLoss,
         Disruption::ShortHold,
         Disruption::LongHold,
         Disruption::Silence,
@@ -69,7 +76,7 @@ impl Disruption {
     ];
 
     pub fn spec(self) -> DisruptionSpec {
-        use Batch::{Brief, Lasting, Process};
+        use Batch::{Brief, Lasting, Process, Series};
         const INSTANT: (f64, (f64, f64)) = (0.0, (0.0, 0.0));
         // A hold must outlast the caller's timeout, and a pause its lease. Both are unknown.
         let (name, kind, batch, weight, (seconds, varied_seconds)) = match self {
@@ -81,6 +88,7 @@ impl Disruption {
             Disruption::ShortHold => ("hold", &HOLD, Brief, 7, (1.5, (0.3, 3.0))),
             Disruption::Pause => ("pause", &PAUSE, Process, 6, (3.0, (1.0, 12.0))),
             Disruption::Kill => ("kill", &KILL, Process, 6, (0.2, (0.1, 3.0))),
+            Disruption::RepeatedLoss => ("20 lost", &LOSE, Series, 5, INSTANT),
             Disruption::Silence => ("silence", &SILENCE, Brief, 5, (3.0, (1.0, 12.0))),
             Disruption::LongHold => ("long hold", &HOLD, Lasting, 4, (6.0, (4.0, 35.0))),
         };
@@ -96,7 +104,9 @@ impl Disruption {
 
     /// The message of the call at which it is injected.
     pub(super) fn stage(self) -> CallStage {
-        if self == Disruption::LostRequest || *self.spec().kind == RESPOND {
+        if matches!(self, Disruption::LostRequest | Disruption::RepeatedLoss)
+            || *self.spec().kind == RESPOND
+        {
             CallStage::Request
         } else {
             CallStage::Response

@@ -33,7 +33,7 @@ impl Exploration {
         columns.retain(|fault| (self.calls.iter()).any(|call| call.faults.contains_key(fault)));
         let mut calls = Vec::from_iter(&self.calls);
         calls.order_by(|call| call.faults.values().all(|runs| *runs > 0));
-        let mut rows = Vec::from_iter(calls.iter().take(limit).map(|call| {
+        let rows = Vec::from_iter(calls.iter().take(limit).map(|call| {
             let name = format!("{} -> {}: {}", call.from, call.to, call.name);
             let runs = columns.iter().map(|fault| match call.faults.get(fault) {
                 None => cell(Tone::Faint, "–"),
@@ -42,13 +42,6 @@ impl Exploration {
             });
             Vec::from_iter([cell(Tone::Plain, &name)].into_iter().chain(runs))
         }));
-        if calls.len() > limit {
-            let rest = format!("{} more with --verbose", calls.len() - limit);
-            let texts = [rest.as_str()]
-                .into_iter()
-                .chain(columns.iter().map(|_| ""));
-            rows.push(texts.map(|text| cell(Tone::Faint, text)).collect());
-        }
         let names = columns.iter().map(|fault| fault.spec().name);
         ReportTable {
             title: "Tries of each fault at each call",

@@ -70,6 +70,9 @@ impl Exploration {
             if !self.calls.is_empty() {
                 let limit = if is_brief { MAX_ROWS } else { usize::MAX };
                 body.table(self.call_table(limit), false);
+                let rest = self.calls.len().saturating_sub(limit) as u64;
+                let hint = (rest > 0).then(|| format!("`--verbose` adds {}", count(rest, "call")));
+                body.texts(0, hint);
             }
         }
         if is_terse {

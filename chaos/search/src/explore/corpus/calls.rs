@@ -1,5 +1,6 @@
 //! The calls that runs have shown, and the order in which sweeps try their pairs.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
@@ -283,7 +284,8 @@ impl Explorer {
         pairs
     }
 
-    /// The due pairs come first, by their misses, and then the others by their last turn. Among equals, the weights decide.
+    /// The due pairs come first, by their misses, and then the others by their last turn. Among equals, each batch gets a first
+    /// sweep, and otherwise the weights and the frequencies decide.
     fn ordered_pairs(
         &self,
         disruptions: impl Fn(&Call, &Entry) -> BTreeSet<Disruption>,
@@ -313,7 +315,13 @@ impl Explorer {
                 } else {
                     history.turn
                 };
-                let weight = (entry.interest * 10.0) as u32 * spec.weight;
+                // A read takes a slot of a pool as a write does.
+                let interest = match spec.batch {
+                    Batch::Series if call.is_from_server => INTERESTS[0],
+                    _ => entry.interest,
+                };
+                let weight = (interest * 10.0) as u32 * spec.weight;
+                let is_swept = self.corpus.swept_batches.contains(&spec.batch);
                 let pair = CallPair {
                     call,
                     entry,
@@ -321,7 +329,14 @@ impl Explorer {
                     history,
                     is_due,
                 };
-                let rank = (!is_due, is_taken, is_foreign, turn, u32::MAX - weight);
+                let rank = (
+                    !is_due,
+                    is_taken,
+                    is_foreign,
+                    turn,
+                    is_swept,
+                    Reverse((weight, entry.peak)),
+                );
                 queue.push((rank, pair));
             }
         }

@@ -12,6 +12,7 @@ pub(super) mod vocabulary;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Explorer;
+use super::disruption::Batch;
 use super::generate::actions::SafeAction;
 use super::generate::episodes::CLOCK_SHARE;
 use super::trial::{Attempt, Purpose, Trial};
@@ -45,6 +46,8 @@ pub(super) struct Corpus {
     pub ledger: Ledger,
     /// The names of the faults that runs in progress try at each event.
     in_progress: BTreeMap<Event, BTreeSet<&'static str>>,
+    /// The batches of disruptions that have had a sweep in this search.
+    swept_batches: BTreeSet<Batch>,
     /// For each line, the runs without faults in which a single server printed it, at most twice.
     solo_runs: BTreeMap<String, u32>,
     runs_without_faults: u32,
@@ -115,6 +118,8 @@ impl Corpus {
                 .insert(aim.fault_name());
             first.get_or_insert(aim);
         }
+        let disruption = first.and_then(|aim| aim.disruption);
+        (self.swept_batches).extend(disruption.map(|first| first.spec().batch));
         if let Some(aim) = first
             && aim.disruption.is_none()
             && trial.attempt == Attempt::First

@@ -15,7 +15,7 @@ use crate::explore::corpus::calls::{Call, CallPair, MAX_MISSES};
 use crate::explore::corpus::event::Event;
 use crate::explore::corpus::ledger::Aim;
 use crate::explore::corpus::stimulus::Stimulus;
-use crate::explore::disruption::{Batch, CALL_KINDS, Disruption};
+use crate::explore::disruption::{Batch, CALL_KINDS, Disruption, REPEATED_LOSSES};
 use crate::explore::profile::Profile;
 use crate::explore::summary::KindStatus;
 use crate::explore::trial::{Purpose, Trial};
@@ -33,13 +33,15 @@ const MISS_SPACING: f64 = 0.4;
 const OVERLAP: f64 = 5.0;
 /// The time that a restart is taken to need until one is measured.
 const ASSUMED_RESTART: f64 = 1.0;
+/// The time that a series of losses is taken to need.
+const SERIES_LENGTH: f64 = 2.0;
 /// A sweep arms triggers for this long, or for this multiple of the cluster's start.
 const ARMING: f64 = 10.0;
 const OVERHEAD_FACTOR: f64 = 3.0;
 const MAX_FAULTS: usize = 64;
 /// A repetition waits for up to this many calls. This share of the instant disruptions also hits the next calls, which are often retries.
 const MAX_NTH: u32 = 4;
-const SERIES: (f64, u32) = (0.4, 3);
+const RETRIES: (f64, u32) = (0.4, 3);
 
 impl Sweep {
     fn victim(&self) -> Option<&str> {
@@ -79,10 +81,12 @@ impl Sweep {
         let cause = Cause::Call(disruption.stage(), pattern.expect("the sweep allows it"));
         let (mut when, schedule) = (When::new(cause).armed_at(at), &mut self.schedule);
         let mut times = 1;
-        if is_varied {
+        if disruption == Disruption::RepeatedLoss {
+            times = REPEATED_LOSSES;
+        } else if is_varied {
             when.nth = schedule.rng.random_range(1..=MAX_NTH);
-            if lasts == 0.0 && schedule.chance(SERIES.0) {
-                (when.nth, times) = (1, SERIES.1);
+            if lasts == 0.0 && schedule.chance(RETRIES.0) {
+                (when.nth, times) = (1, RETRIES.1);
             }
         }
         let fault = disruption.fault(is_varied && schedule.chance(0.5));
@@ -124,11 +128,12 @@ impl Sweep {
         let restart = self.schedule.restart;
         let absence = match pair.disruption {
             Disruption::Kill => lasts + restart,
+            Disruption::RepeatedLoss => SERIES_LENGTH,
             _ => lasts,
         };
         let misses = f64::from(pair.history.misses.min(MAX_MISSES));
         let share = match spec.batch {
-            Batch::Process => 1.0,
+            Batch::Process | Batch::Series => 1.0,
             // The load may have too few sessions for faults that overlap.
             _ => ((1.0 + 2.0 * misses) / OVERLAP).min(1.0),
         };

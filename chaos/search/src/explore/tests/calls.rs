@@ -133,6 +133,10 @@ fn calls_are_swept_first_and_a_pass_has_tried_every_pair() {
     assert_eq!(runs[1].0.purpose, Purpose::Search(CALLS));
     let first = &runs[1].1.faults;
     assert!(awaits(&first[0], "INSERT orders") && awaits(&first[first.len() - 1], "SELECT orders"));
+    let has_series = |(_, plan): &(Trial, Plan)| {
+        (plan.faults.iter()).any(|fault| fault.times == 20 && awaits(fault, "SELECT orders"))
+    };
+    assert!(runs[..5].iter().any(has_series));
     let calls = report.calls.iter().map(|call| {
         assert!(call.faults.values().all(|tries| *tries > 0), "{call:?}");
         (&*call.from, &*call.to, &*call.name, call.faults.len())
@@ -140,11 +144,11 @@ fn calls_are_swept_first_and_a_pass_has_tried_every_pair() {
     assert_eq!(
         Vec::from_iter(calls),
         [
-            ("app", "db", "INSERT orders", 7),
-            ("app", "db", "SELECT orders", 7),
-            ("app", "pay", "POST /charge", 10),
-            ("app", "pay", "POST /refund", 10),
-            ("clients", "app", "POST /orders", 5),
+            ("app", "db", "INSERT orders", 8),
+            ("app", "db", "SELECT orders", 8),
+            ("app", "pay", "POST /charge", 11),
+            ("app", "pay", "POST /refund", 11),
+            ("clients", "app", "POST /orders", 6),
         ]
     );
     let strategies = &report.strategies;
@@ -160,7 +164,7 @@ fn calls_are_swept_first_and_a_pass_has_tried_every_pair() {
         colour: false,
     });
     for part in [
-        "tried 39 of 39 known pairs of call",
+        "tried 44 of 44 known pairs of call",
         "app -> pay: POST /refund",
     ] {
         assert!(text.contains(part), "{text}");
