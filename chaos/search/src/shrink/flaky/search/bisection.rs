@@ -18,7 +18,7 @@ const MIN_GROUPS: usize = 4;
 const SECOND_EFFORT: u32 = 3;
 /// The share of the search's time or runs after which no further group starts.
 const MAX_SHARE: f64 = 0.6;
-/// The most runs without the fault, all of which must pass.
+/// The most runs without the fault, unless one of them fails.
 const CONTROL_RUNS: usize = 4;
 /// Runs of the final measurement. Few suffice for a rate near 1.
 const FRESH_RUNS: u32 = 6;
@@ -41,9 +41,7 @@ impl Search<'_> {
                 continue;
             };
             let plan = self.parsed(entry)?;
-            let control = self.add(with_faults(&plan, Vec::new()), "without faults", 0.0);
-            let controls = vec![control; self.limits.jobs.min(CONTROL_RUNS)];
-            if self.first_failing(&controls).is_some() || self.entries[control].runs == 0 {
+            if !self.needs_faults(&plan) {
                 return None;
             }
             (self.progress)("measuring the failure rate on fresh runs");
@@ -59,6 +57,19 @@ impl Search<'_> {
             }
         }
         None
+    }
+
+    /// Whether most runs of the plan pass without its faults. A few may fail, since a busy machine also makes responses late.
+    fn needs_faults(&mut self, plan: &Plan) -> bool {
+        let control = self.add(with_faults(plan, Vec::new()), "without faults", 0.0);
+        let controls = vec![control; self.limits.jobs.min(CONTROL_RUNS)];
+        if self.first_failing(&controls).is_none() {
+            return self.entries[control].runs > 0;
+        }
+        self.parsed(control).is_some_and(|plan| {
+            let rate = self.measure(&plan, FRESH_RUNS);
+            rate.failed * 2 < rate.runs
+        })
     }
 
     /// Narrows the suspects for as long as a group of them fails. Returns the entry of a single suspect that has failed.

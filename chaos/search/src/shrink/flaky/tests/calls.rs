@@ -81,6 +81,8 @@ fn trace(plan: &Plan) -> Trace {
 /// Fails if the responses to all these tables' calls are lost.
 struct Application {
     needs: Vec<usize>,
+    /// The number of runs without faults that fail nonetheless.
+    accidents: u32,
     now: Duration,
     running: BTreeMap<(Duration, usize), Trial>,
 }
@@ -94,7 +96,9 @@ impl Runner for Application {
             })
         };
         let is_lost = |table: &usize| plan.faults.iter().any(|fault| loses(fault, *table));
-        let trial = if self.needs.iter().all(is_lost) {
+        let is_accident = plan.faults.is_empty() && self.accidents > 0;
+        self.accidents -= u32::from(is_accident);
+        let trial = if is_accident || self.needs.iter().all(is_lost) {
             Trial::Failed(trace(plan))
         } else {
             Trial::Passed
@@ -119,9 +123,10 @@ impl Runner for Application {
 }
 
 /// The minimized plan, and the time that the search took.
-fn minimized(plan: &Plan, needs: &[usize]) -> (Plan, Duration) {
+fn minimized(plan: &Plan, needs: &[usize], accidents: u32) -> (Plan, Duration) {
     let mut runner = Application {
         needs: needs.to_vec(),
+        accidents,
         now: Duration::ZERO,
         running: BTreeMap::new(),
     };
@@ -145,22 +150,27 @@ fn assert_loses_only(plan: &Plan, table: usize) {
 #[test]
 fn a_hundred_faults_shrink_to_one_without_times_within_a_minute() {
     for table in [0, 15, 30, 31] {
-        let (plan, time) = minimized(&sweep(), &[table]);
+        let (plan, time) = minimized(&sweep(), &[table], 0);
         assert_loses_only(&plan, table);
         assert!(time < Duration::from_secs(60), "{table}: {time:?}");
     }
 }
 
 #[test]
+fn a_rare_failure_without_faults_does_not_displace_the_call() {
+    assert_loses_only(&minimized(&sweep(), &[3], 1).0, 3);
+}
+
+#[test]
 fn a_timed_fault_shrinks_to_the_call_that_it_hit() {
     let plan = application("{at: 1s, for: 1s, partition: \"db -> app\"}");
-    assert_loses_only(&minimized(&plan, &[9]).0, 9);
+    assert_loses_only(&minimized(&plan, &[9], 0).0, 9);
 }
 
 #[test]
 fn no_call_is_blamed_for_a_failure_that_needs_two_faults_or_none() {
-    assert_eq!(minimized(&sweep(), &[0, 3]).0.faults.len(), 2);
-    assert_eq!(minimized(&sweep(), &[]).0.faults.len(), 0);
+    assert_eq!(minimized(&sweep(), &[0, 3], 0).0.faults.len(), 2);
+    assert_eq!(minimized(&sweep(), &[], 0).0.faults.len(), 0);
 }
 
 #[test]
