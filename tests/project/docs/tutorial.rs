@@ -104,14 +104,14 @@ fn double_charge_is_found_kept_as_a_test_and_fixed() {
     let report = run_block(&workdir, &search, &[1]);
     assert!(report.contains("Finding 1: charged-once"), "{report}");
     assert!(
-        report.contains(" `INSERT charges` from app to db "),
+        report.contains("suffices: the response to `INSERT charges` from app to db"),
         "{report}"
     );
     run_block(&workdir, &keep, &[0]);
     run_block(&workdir, "paxosctl run plans", &[1]);
     run_block(&workdir, &fix, &[0]);
     let report = run_block(&workdir, &busy, &[1]);
-    assert!(report.contains("but not shipped"), "{report}");
+    assert!(report.contains("\n  shipped: "), "{report}");
     run_block(&workdir, &second_fix, &[0]);
 
     // The kept test does not pass once the service no longer makes its call.

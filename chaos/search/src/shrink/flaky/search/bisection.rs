@@ -30,7 +30,8 @@ impl Search<'_> {
             return None;
         }
         let mut suspects = suspects(original, trace);
-        let deserves_more = suspects.first()?.has_fired && !trace.is_expectation;
+        let is_cheap = suspects.len() <= MIN_GROUPS;
+        let deserves_more = (suspects.first()?.has_fired || is_cheap) && !trace.is_expectation;
         let number = count(suspects.len() as u64, "fault");
         (self.progress)(&format!("trying {number} at single calls"));
         for effort in [1]
