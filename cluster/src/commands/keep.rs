@@ -118,7 +118,7 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         .and_then(|it| it.event_to_require.as_deref())
         .filter(|_| shrunk.system.needs_supervisor());
     let advice = event.map_or_else(String::new, |event| format!("Every failing run had this event before the damage. Uncomment these lines in the plan to require it:\nevents: {{precondition: {}}}\nrequire: [precondition]\n", sanitize(event)));
-    let cause = cause(&shrunk, &result).map_or_else(String::new, |cause| {
+    let cause = cause(&shrunk, &result, best.rate).map_or_else(String::new, |cause| {
         format!("The cause: {}.\n", sanitize(&cause))
     });
     let reliability = cause + &reliability;

@@ -36,7 +36,7 @@ impl Experimenter<'_, '_> {
         let bisects = self.limits.is_deterministic && run.plan.stalls.is_none();
         let left = self.limits.time.saturating_sub(self.runner.now());
         let deadline = self.runner.now() + left / if bisects { 3 } else { 2 };
-        let cause = cause(run.plan, run.result);
+        let cause = cause(run.plan, run.result, rate);
         // The events that follow a fault at one call are mostly its own effects, and the key events have them.
         let compares = cause.is_none();
         let mut experiments = Vec::from_iter(cause.map(|cause| Experiment {

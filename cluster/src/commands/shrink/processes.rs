@@ -208,8 +208,8 @@ pub(in crate::commands) fn minimize_run(
 
     let cause = run
         .as_ref()
-        .and_then(|run| flaky::cause(&small, &run.result));
-    let cause = cause.map(|cause| paxosctl_text::sanitize(&cause).to_string());
+        .and_then(|run| flaky::cause(&small, &run.result, found.rate));
+    let cause = cause.map(|cause| paxosctl_text::sanitize(&cause));
     // The traffic before a call depends on the machine.
     let mut small = if cause.is_some() || runner.inconclusive(&small, CheckId::Traffic).is_some() {
         without_traffic_minimums(small)

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::repeat::{LEAD_IN, TAIL, is_repeatable, with_traffic_until};
 use super::rewrite::{MARGIN, round_up, with_faults};
 use super::trace::{Firing, Trace};
+use crate::shrink::FailureRate;
 use paxosctl_engine::fault::lose::LOSE;
 use paxosctl_engine::fault::{
     CallPattern, CallSelector, CallStage, FaultEffect, FaultSpec, NodeSelector, Selector,
@@ -33,6 +34,8 @@ const CONCURRENT_HOLDS: u32 = 3;
 const MAX_DERIVED: usize = 16;
 /// A fault is likelier to be the cause if the violation began within this time.
 const NEARNESS: Duration = Duration::from_secs(2);
+/// The failures in fresh runs without which no call is named as the cause. A busy machine may leave few runs decided.
+pub(super) const MIN_FAILURES: u32 = 4;
 
 #[derive(Debug, Clone)]
 pub(super) struct Suspect {
@@ -249,9 +252,11 @@ pub fn sole_call_trigger(plan: &Plan) -> Option<&Trigger> {
 }
 
 /// What the only fault of a plan did in a run, such as ``the response to `INSERT charges` from app to db was lost``. `None` unless
-/// it hit one kind of call.
-pub fn cause(plan: &Plan, result: &RunResult) -> Option<String> {
-    sole_call_trigger(plan)?;
+/// it hit one kind of call, and the plan's `rate` is too high for luck.
+pub fn cause(plan: &Plan, result: &RunResult, rate: FailureRate) -> Option<String> {
+    if sole_call_trigger(plan).is_none() || rate.failed < MIN_FAILURES.max(rate.runs / 2) {
+        return None;
+    }
     let mut calls = result.faults.iter().filter_map(|row| row.call.as_ref());
     let call = calls.next()?;
     if calls.any(|other| other.pattern() != call.pattern()) {

@@ -5,7 +5,7 @@
 
 use super::{GOOD_RATE, Search};
 use crate::shrink::StopReason;
-use crate::shrink::flaky::calls::{Suspect, groups, plan_of, suspects};
+use crate::shrink::flaky::calls::{MIN_FAILURES, Suspect, groups, plan_of, suspects};
 use crate::shrink::flaky::rewrite::with_faults;
 use crate::shrink::flaky::{Minimization, Trace};
 use paxosctl_engine::check::presuppositions::{fault_dependency, presupposes_traffic};
@@ -47,7 +47,9 @@ impl Search<'_> {
             }
             (self.progress)("measuring the failure rate on fresh runs");
             let rate = self.measure(&plan, FRESH_RUNS);
-            if rate.failed > 0 && f64::from(rate.failed) >= GOOD_RATE * f64::from(rate.runs) {
+            if rate.failed >= MIN_FAILURES
+                && f64::from(rate.failed) >= GOOD_RATE * f64::from(rate.runs)
+            {
                 return Some(Minimization {
                     plan: Some(plan),
                     rate,
