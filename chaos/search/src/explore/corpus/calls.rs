@@ -333,6 +333,8 @@ impl Explorer {
                     !is_due,
                     is_taken,
                     is_foreign,
+                    // A continued search goes on where the earlier one has ended.
+                    is_due && history.firings > 0,
                     turn,
                     is_swept,
                     Reverse((weight, entry.peak)),

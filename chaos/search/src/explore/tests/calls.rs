@@ -238,12 +238,13 @@ fn a_continued_search_begins_with_the_pairs_that_are_left() {
     let ledger = Ledger::from_json(&earlier.ledger().json()).expect("a ledger");
     let mut explorer = application("[kill, pause, network]");
     explorer.inherit(vec![ledger]);
-    for kind in ["lose", "hold", "silence"] {
-        explorer.report.kind_mut(kind).effective = 1;
-    }
     let trial = explorer.baseline();
     let plan = plan_of(&explorer, &trial);
     explorer.learn(&trial, vocabulary(&STEADY[..2], &trial, &plan, &run(&plan)));
+    assert_eq!(explorer.call_pairs()[0].disruption, Disruption::Pause);
+    for kind in ["lose", "hold", "silence"] {
+        explorer.report.kind_mut(kind).effective = 1;
+    }
     let pairs = explorer.call_pairs();
     let due = pairs.iter().filter(|pair| pair.is_due);
     assert_eq!(
