@@ -252,7 +252,7 @@ fn a_partition_must_deliver_again() {
 }
 
 /// The flaws stop all deliveries for about 2 s, while sends go on.
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_limit_on_outages_covers_the_consumers() {
     require(&[Need::Hosts]);
     for (flaw, consumers, code) in [

@@ -29,6 +29,7 @@ fn assert_only_the_broken_server_violates(script: &str, arguments: &str) -> Outp
     output
 }
 
+#[apply(costly!)]
 #[apply(simulated!)]
 fn a_script_that_fails_over_hides_no_broken_server() {
     let script = "for s in $(echo $1 | tr , ' '); do redis-cli -e -u redis://$s incr n && exit; done; exit 1";

@@ -191,7 +191,7 @@ fn memory_is_measured_only_in_real_time() {
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn an_announced_exit_is_followed_by_a_restart() {
     let announce = "echo lost its session";
     for (exits, ending, violated) in [

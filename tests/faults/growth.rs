@@ -151,6 +151,7 @@ fn a_new_server_without_the_earlier_data_is_caught() {
     assert!(result["reasons"].to_string().contains("s3"), "{result}");
 }
 
+#[apply(costly!)]
 #[apply(simulated!)]
 fn a_new_server_that_never_serves_is_caught() {
     for (members, faults) in [(2, "{at: 1s, do: {add: s3}}"), (1, GROWTH)] {

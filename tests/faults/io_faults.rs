@@ -40,6 +40,7 @@ fn journal_plan(quality: Quality, faults: &str) -> String {
     )
 }
 
+#[apply(costly!)]
 #[apply(simulated!)]
 fn a_store_that_ignores_an_io_error_is_caught_and_one_that_exits_passes() {
     for (faults, hit, violated) in [

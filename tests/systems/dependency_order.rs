@@ -167,7 +167,7 @@ fn each_process_has_the_whole_grace_period() {
     });
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_setup_runs_once_between_two_roles() {
     let app = "app: {count: 1, start: 'SERVER reads={shared}/schema'}";
     let kill = "{at: 500ms, kill: 'db,app', restart_after: 200ms}";
