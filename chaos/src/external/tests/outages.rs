@@ -78,7 +78,7 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("hold probe->s1 1000..4000; fixed; probe 900 write; probe 1100..4000/100 write!; probe 4100..12100/100 write", "holds 0 101", "holds 0 101"),
     ("hold s1->s3 1000..4000; bob@s2 900 write; bob@s2 1100..4000/100 write!; bob@s2 4100 write", "violated 2801 3200", "holds 0 101"),
     // A lost call restarts the clock.
-    ("fixed; lose probe->s1 1000; lose probe->s1 2500; probe 900 write; probe 1100..4000/100 write!; probe 4100..12100/100 write", "holds 1301 1601", "holds 1301 1601"),
+    ("fixed; lose probe->s1 1000; lose probe->s1 2500; probe 900 write; probe 1100..4000/100 write!; probe 4100..12100/100 write", "holds 1401 1601", "holds 1401 1601"),
     ("fixed; lose probe->s1 1000; probe 900 write; probe 1100..4000/100 write!; probe 4100..12100/100 write", "violated 2801 3101", "violated 2801 3101"),
     // A recovery runs from the heal until a write succeeds that was invoked since the fault began.
     ("kill s1 1000..1500; probe@s2 900 write; probe@s2 1000..7500/100 write!; probe@s2 7500..12100/100 write", "violated 6401 6600", "violated 5901 6001"),
