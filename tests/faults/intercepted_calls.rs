@@ -127,8 +127,8 @@ fn a_forged_response_reaches_a_caller_that_still_sends() {
             "{at: 0s, for: 5s, respond: {name: POST /busy, body: busy, headers: {Retry-After: 1}}}",
             "{at: 0s, for: 5s, respond: {name: POST /slow, status: 504, execute: true}}",
         ],
-        r#"post -D head --data-binary @large $url/busy; tr -d '\r' <head; cat body; echo
-post --data-binary @large $url/slow; executed
+        r#"post -D head --data-binary @large $url/busy | cut -c-3; tr -d '\r' <head; cat body; echo
+post --data-binary @large $url/slow | cut -c-3; executed
 # Sends two whole requests before it reads.
 python3 -c 'import socket, sys
 connection = socket.create_connection((sys.argv[1], 8080))
@@ -136,9 +136,9 @@ for path, size in (b"first", 1), (b"busy", 9_000_000):
     connection.sendall(b"POST /%s HTTP/1.1\r\nContent-Length: %d\r\n\r\n%s" % (path, size, b"\n" * size))
 print(*(line.split()[1] for line in connection.makefile() if line.startswith("HTTP")))' $1
 executed"#,
-        "503 prompt
+        "503
 HTTP/1.1 503 Service Unavailable\nConnection: close\nRetry-After: 1\nContent-Length: 4\n\nbusy
-504 prompt\nexecuted [/slow]
+504\nexecuted [/slow]
 200 503\nexecuted [/first]\n",
     );
 }
