@@ -333,13 +333,20 @@ impl Explorer {
                     !is_due,
                     is_taken,
                     is_foreign,
-                    // A continued search goes on where the earlier one has ended.
-                    is_due && history.firings > 0,
                     turn,
                     is_swept,
                     Reverse((weight, entry.peak)),
                 );
                 queue.push((rank, pair));
+            }
+        }
+        queue.order_by(|(rank, _)| *rank);
+        // One inherited pair shows that its kind takes effect. The others must not delay the untried pairs.
+        let mut kinds = BTreeSet::new();
+        for (rank, pair) in &mut queue {
+            let is_first = pair.is_due && kinds.insert(pair.disruption.spec().kind.name);
+            if pair.is_due && pair.history.firings > 0 && !is_first {
+                (pair.is_due, rank.0, rank.3) = (false, true, pair.history.turn);
             }
         }
         queue.order_by(|(rank, _)| *rank);

@@ -241,7 +241,11 @@ fn a_continued_search_begins_with_the_pairs_that_are_left() {
     let trial = explorer.baseline();
     let plan = plan_of(&explorer, &trial);
     explorer.learn(&trial, vocabulary(&STEADY[..2], &trial, &plan, &run(&plan)));
-    assert_eq!(explorer.call_pairs()[0].disruption, Disruption::Pause);
+    let pairs = explorer.call_pairs();
+    let repeated = pairs
+        .iter()
+        .filter(|pair| pair.is_due && pair.history.firings > 0);
+    assert_eq!(repeated.count(), 3, "one pair for each kind on calls");
     for kind in ["lose", "hold", "silence"] {
         explorer.report.kind_mut(kind).effective = 1;
     }
