@@ -1,9 +1,10 @@
 //! Mounts a writable layer over a directory of the machine, with overlayfs.
 
+use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use nix::libc;
@@ -11,6 +12,7 @@ use nix::mount::{MsFlags, mount};
 use nix::sys::statfs::{
     FUSE_SUPER_MAGIC, NFS_SUPER_MAGIC, OVERLAYFS_SUPER_MAGIC, TMPFS_MAGIC, statfs,
 };
+use nix::unistd::{getegid, geteuid};
 use serde::{Deserialize, Serialize};
 
 use super::mounts::{PRIVATE_DIRS, bind, fd_path, mount_table};
@@ -22,6 +24,8 @@ pub(crate) const UPPER: &str = "upper";
 const WORK: &str = "work";
 /// The parent of the layers in a host, which have the numbers of their overlays.
 const LAYERS: &str = "/run/.overlays";
+/// The most directories of another owner or group that an overlay makes writable.
+const MAX_FOREIGN_DIRS: usize = 1_000;
 
 /// A directory of the machine that a host's programs can write, while the machine's files stay unchanged.
 ///
@@ -55,6 +59,8 @@ impl Overlay {
         let mode = fs::metadata(&self.dir)?.permissions().mode() | 0o700;
         fs::create_dir_all(self.stored_dir())?;
         fs::set_permissions(self.stored_dir(), Permissions::from_mode(mode))?;
+        let owner = (geteuid().as_raw(), getegid().as_raw());
+        create_foreign_dirs(&self.dir, &self.stored_dir(), owner);
         let excluded = self.excluded.iter().flat_map(fs::canonicalize);
         Ok(Overlay {
             dir: fs::canonicalize(&self.dir)?,
@@ -108,6 +114,30 @@ impl Overlay {
     }
 }
 
+/// Creates in `upper` the topmost directories of `lower` that have another user or group than `owner`. A user namespace does not map
+/// those ids, so the kernel cannot copy such a directory up, and every write below it would fail with `EOVERFLOW`.
+fn create_foreign_dirs(lower: &Path, upper: &Path, owner: (u32, u32)) {
+    let (mut queue, mut created) = (VecDeque::from([PathBuf::new()]), 0);
+    while let Some(parent) = queue.pop_front() {
+        let entries = fs::read_dir(lower.join(&parent))
+            .into_iter()
+            .flatten()
+            .flatten();
+        for entry in entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir())) {
+            let is_foreign = entry
+                .metadata()
+                .is_ok_and(|own| (own.uid(), own.gid()) != owner);
+            let path = parent.join(entry.file_name());
+            // An earlier host may have created or removed it.
+            if is_foreign && created < MAX_FOREIGN_DIRS && fs::create_dir(upper.join(&path)).is_ok()
+            {
+                created += 1;
+                queue.push_back(path);
+            }
+        }
+    }
+}
+
 /// Whether a directory holds an upper directory at least as well as the host's own tmpfs would.
 fn supports_layers(dir: &Path) -> bool {
     let refused = [FUSE_SUPER_MAGIC, NFS_SUPER_MAGIC, OVERLAYFS_SUPER_MAGIC];
@@ -149,5 +179,21 @@ fn make_removable(dir: &Path) {
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
             make_removable(&entry.path());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_directories_of_another_group_are_created_in_the_layer() {
+        let [lower, upper] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        fs::create_dir_all(lower.path().join("tests/unit")).unwrap();
+        let own = fs::metadata(lower.path().join("tests")).unwrap();
+        create_foreign_dirs(lower.path(), upper.path(), (own.uid(), own.gid()));
+        assert!(!upper.path().join("tests").exists());
+        create_foreign_dirs(lower.path(), upper.path(), (own.uid(), own.gid() + 1));
+        assert!(upper.path().join("tests/unit").is_dir());
     }
 }
