@@ -8,7 +8,6 @@ use paxosctl_text::sanitize;
 use super::CheckBase;
 use crate::fault::{CallFault, CallPattern, CallSelector, FaultEffect, Selector};
 use crate::saved::history::Injection;
-use crate::saved::record::{CallKind, CallLevel, CallOrigin};
 
 const MAX_LISTED: usize = 3;
 
@@ -24,14 +23,8 @@ fn seen_calls(base: &CheckBase, injection: &Injection) -> Option<String> {
         _ => &fault.awaited_call()?.pattern,
     };
     let layout = &base.connectivity.layout;
-    let may_match =
-        |kind: &&CallKind| kind.origin != CallOrigin::Check && kind.level != CallLevel::Connection;
     let kinds = base.circumstances.calls.as_ref()?.kinds.iter();
-    let seen = kinds.filter(may_match).map(|kind| CallPattern {
-        from: Some(layout.party_of(&kind.caller).to_owned()),
-        to: Some(layout.party_of(&kind.callee).to_owned()),
-        name: Some(kind.name.clone()),
-    });
+    let seen = kinds.filter_map(|kind| kind.pattern(layout));
     let nearest = nearest(pattern, seen.collect());
     let scope = match fault.spec.effect() {
         FaultEffect::Call(CallFault::Respond(_)) => "; `respond` waits only for plain HTTP calls",

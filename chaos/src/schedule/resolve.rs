@@ -156,11 +156,12 @@ pub fn resolve_in(
         Selector::Nodes(nodes) => {
             let mut found = resolver.nodes(nodes, &BTreeSet::new())?;
             if spec.effect().terminates_processes() {
-                if let (NodeSelector::Caller, [load]) = (nodes, &found[..])
-                    && view.loads.contains(load)
+                // The host of the commands is a load, or else no node of the plan.
+                if let (NodeSelector::Caller | NodeSelector::Callee, [host]) = (nodes, &found[..])
+                    && (view.loads.contains(host) || !resolver.hosts().contains(host))
                 {
                     let reason = format!(
-                        "the caller was {load}, and a load cannot be killed, stopped or restarted"
+                        "`{nodes}` was {host}, which runs a load or commands, and cannot be killed, stopped or restarted"
                     );
                     return Err(ResolveError(reason));
                 }
@@ -279,22 +280,22 @@ impl Resolver<'_> {
         call.ok_or_else(|| ResolveError("no call has fired the trigger".to_owned()))
     }
 
+    fn hosts(&self) -> Vec<String> {
+        let view = self.view;
+        [&view.servers[..], &view.others[..], &view.clients[..]].concat()
+    }
+
     /// The links on which the calls may be made, from the caller to the callee.
     fn calls(&self, calls: &CallSelector) -> Result<ResolvedTarget, ResolveError> {
         let CallSelector::Matching(pattern) = calls else {
             return Ok(ResolvedTarget::Links(vec![self.call()?]));
         };
-        let view = self.view;
-        let hosts = |party: &Option<String>, clients: &[String]| match party {
-            Some(party) => self.layout.hosts_of(party, &view.clients),
-            None => [&view.servers[..], &view.others[..], clients].concat(),
+        let hosts = |party: &Option<String>| match party {
+            Some(party) => self.layout.hosts_of(party, &self.view.clients),
+            None => self.hosts(),
         };
         let mut found = Vec::new();
-        add_pairs(
-            &hosts(&pattern.from, &view.clients),
-            &hosts(&pattern.to, &[]),
-            &mut found,
-        );
+        add_pairs(&hosts(&pattern.from), &hosts(&pattern.to), &mut found);
         Ok(ResolvedTarget::Links(found))
     }
 

@@ -7,7 +7,6 @@ use super::Explorer;
 use super::disruption::CALL_KINDS;
 use super::summary::KindStatus;
 use paxosctl_engine::fault::power_off::POWER_OFF;
-use paxosctl_engine::fault::respond::RESPOND;
 use paxosctl_engine::fault::{FaultKind, HealPolicy, SearchProfile, SelectorKind};
 use paxosctl_engine::system::System;
 
@@ -155,8 +154,11 @@ impl Explorer {
                 .into_iter()
                 .filter(|kind| is_claimed(&base.system, kind));
             self.profile.call_kinds = claimed.collect();
-            // Only a user who cares about calls names this kind.
-            self.profile.subject.base.requests_calls |= self.profile.call_kinds.contains(&RESPOND);
+            // Observation has a cost, so a claim of `network` alone does not request it.
+            let names =
+                (base.system.description()).and_then(|known| known.survives.faults.as_ref());
+            let is_named = |name: &String| CALL_KINDS.iter().any(|kind| kind.name == name);
+            self.profile.subject.base.requests_calls |= names.into_iter().flatten().any(is_named);
         }
     }
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fault::{CallPattern, CallStage};
 use crate::name::RESERVED;
+use crate::system::Layout;
 
 /// All calls of a run, from the start of the plan's time. Similar calls are merged, so that its size does not grow with their rate.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,6 +98,29 @@ pub struct CallBatch {
 
 /// The kind, the count, the start, and each end as the time since the value before it.
 type StoredBatch = (u32, u32, u64, u64, u64);
+
+impl CallKind {
+    /// The name of the calls that exceed the bound on the kinds of a run.
+    pub const OTHER: &str = "(other)";
+
+    /// The pattern of the calls with this name between the same parties. `None` if no fault can be aimed at them: they belong to a
+    /// check, have no request or no name, or go to an address without a host.
+    pub fn pattern(&self, layout: &Layout) -> Option<CallPattern> {
+        let is_address = self
+            .callee
+            .split('.')
+            .all(|part| part.parse::<u8>().is_ok());
+        let may_match = self.origin != CallOrigin::Check
+            && self.level != CallLevel::Connection
+            && self.name != CallKind::OTHER
+            && !is_address;
+        may_match.then(|| CallPattern {
+            from: Some(layout.party_of(&self.caller).to_owned()),
+            to: Some(layout.party_of(&self.callee).to_owned()),
+            name: Some(self.name.clone()),
+        })
+    }
+}
 
 impl CallBatch {
     /// The latency of the first call, which stands for all.

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::ops::Range;
 
 use paxosctl_judge::OrderBy;
 use serde::{Deserialize, Serialize};
@@ -20,22 +19,23 @@ use crate::explore::summary::KindStatus;
 use crate::explore::summary::pairs::CallCoverage;
 use paxosctl_engine::fault::respond::RESPOND;
 use paxosctl_engine::fault::{CallPattern, FaultKind};
-use paxosctl_engine::name::server_of;
 use paxosctl_engine::saved::record::{CallLevel, CallLog, CallOrigin};
-use paxosctl_engine::saved::result::FaultRow;
 use paxosctl_engine::system::Layout;
+use paxosctl_engine::under_test::Readiness;
 
-/// A server's calls belong to its start until this long after the run has begun, and after a restart has ended.
-const START_MARGIN_US: u64 = 300_000;
-const RESTART_MARGIN_US: u64 = 1_000_000;
+/// The seconds after the beginning of a run, and after a restarted node is ready, in which calls belong to the start. A sweep arms its
+/// first trigger after them.
+pub(in crate::explore) const START_MARGIN: f64 = 1.0;
 /// The weights of a write, of a turn, which may be one, and of a read.
 const INTERESTS: [f64; 3] = [8.0, 4.0, 1.0];
 /// The factor on the weight of a call that no server makes.
 const OUTSIDE_FACTOR: f64 = 0.7;
 /// A pair is no longer due once this many sweeps in a row have missed it.
 pub(in crate::explore) const MAX_MISSES: u32 = 4;
+/// The limit for a series of losses, whose second try takes long.
+const MAX_SERIES_MISSES: u32 = 2;
 
-/// The calls of one name between two parties. A party is a role, a sidecar, or `clients` for the load.
+/// The calls of one name between two parties. A party is a role, a sidecar, or `clients` for the load and the mocks of the setup.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(in crate::explore) struct Call {
     pub from: String,
@@ -65,6 +65,13 @@ impl Call {
         }
     }
 
+    /// Whether this layout has both parties, and a caller that was a server still is one.
+    fn exists_in(&self, layout: &Layout) -> bool {
+        let is_role = |party: &str| layout.roles.iter().any(|role| role.name == party);
+        let exists = |party: &str| is_role(party) || layout.party_of(party) == party;
+        exists(&self.from) && exists(&self.to) && (is_role(&self.from) || !self.is_from_server)
+    }
+
     /// Only the name of an HTTP request has a path.
     fn is_http(&self) -> bool {
         (self.name.split_once(' ')).is_some_and(|(_, target)| target.starts_with('/'))
@@ -88,39 +95,39 @@ impl fmt::Display for Call {
 }
 
 impl Vocabulary {
-    /// Adds the calls of the servers, the sidecars and the load, except those that a server makes while it starts.
+    /// Adds the calls of the servers, the sidecars and the load, except those of a start. `readiness` is in time order, and covers
+    /// the restarts by faults and by restart policies.
     pub(in crate::explore) fn add_calls(
         &mut self,
         log: &CallLog,
         layout: &Layout,
-        faults: &[FaultRow],
+        readiness: &[Readiness],
     ) {
-        let restarts = faults.iter().filter_map(|row| {
-            let (healed_us, ready_us) = row.healed_at_us.zip(row.ready_us)?;
-            Some((row, healed_us..healed_us + ready_us + RESTART_MARGIN_US))
-        });
-        let restarts: Vec<(&FaultRow, Range<u64>)> = restarts.collect();
         let is_starting = |host: &str, at_us: u64| {
-            at_us < START_MARGIN_US
-                || restarts.iter().any(|(row, start)| {
-                    start.contains(&at_us)
-                        && row.resolved.iter().any(|node| server_of(node) == host)
-                })
+            let last =
+                (readiness.iter()).rfind(|change| change.server == host && change.at_us <= at_us);
+            let (is_ready, since_us) = last.map_or((true, 0), |last| (last.is_ready, last.at_us));
+            !is_ready || ((at_us - since_us) as f64) < START_MARGIN * 1e6
         };
         let mut calls: BTreeMap<Call, (f64, Vec<u64>)> = BTreeMap::new();
         for (kind, batch) in log.iter() {
-            let is_from_node = kind.origin == CallOrigin::Node;
-            if !(is_from_node || kind.origin == CallOrigin::Load)
-                || kind.level == CallLevel::Connection
-                || (is_from_node && is_starting(&kind.caller, batch.started_us))
-            {
+            if kind.origin == CallOrigin::Client || is_starting(&kind.caller, batch.started_us) {
                 continue;
             }
+            let Some(CallPattern {
+                from: Some(from),
+                to: Some(to),
+                name: Some(name),
+            }) = kind.pattern(layout)
+            else {
+                continue;
+            };
             let call = Call {
-                from: layout.party_of(&kind.caller).to_owned(),
-                to: layout.party_of(&kind.callee).to_owned(),
-                name: kind.name.clone(),
-                is_from_server: is_from_node && layout.group_of(&kind.caller).is_some(),
+                from,
+                to,
+                name,
+                is_from_server: kind.origin == CallOrigin::Node
+                    && layout.group_of(&kind.caller).is_some(),
             };
             let [write, turn, read] = INTERESTS;
             let weight = match kind.level {
@@ -148,6 +155,17 @@ impl Ledger {
     fn calls(&self) -> impl Iterator<Item = (&Call, &Entry)> {
         let events = self.events.iter();
         events.filter_map(|(event, entry)| Some((event.call()?, entry)))
+    }
+
+    /// Removes the calls that a plan with this layout cannot name, and the stimuli that wait for them.
+    pub(super) fn retain_calls_in(&mut self, layout: &Layout) {
+        self.events.retain(|event, entry| {
+            entry.stimuli.retain(|stimulus| {
+                let mut pairs = (stimulus.faults.iter()).filter_map(|fault| fault.at_call.as_ref());
+                pairs.all(|(call, _)| call.exists_in(layout))
+            });
+            event.call().is_none_or(|call| call.exists_in(layout))
+        });
     }
 
     /// The known calls with their pairs. As with other events, the call of a single run counts only once a fault has met it.
@@ -263,11 +281,11 @@ impl Explorer {
         let is_missing = |kind: &FaultKind| {
             self.profile.call_kinds.contains(kind) && !self.report.kinds.contains_key(kind.name)
         };
+        let lacks_calls = (CALL_KINDS.into_iter()).any(|kind| *kind != RESPOND && is_missing(kind));
         if is_missing(&RESPOND) {
             self.report.add_note("`respond` is claimed, but was not tested: no server was seen to make a plain HTTP call".to_owned());
-        } else if self.profile.subject.base.observes_calls()
-            && CALL_KINDS.iter().copied().any(is_missing)
-        {
+        }
+        if self.profile.subject.base.observes_calls() && lacks_calls {
             self.report.add_note("no fault was aimed at a call: the servers and the load commands were not seen to make any over TCP".to_owned());
         }
     }
@@ -307,8 +325,12 @@ impl Explorer {
                     && coverage.is_none_or(|coverage| coverage.effective == 0);
                 let is_taken = self.corpus.is_in_progress(event, spec.name);
                 let is_foreign = is_foreign(event, spec.name, shard);
+                let max_misses = match spec.batch {
+                    Batch::Series => MAX_SERIES_MISSES,
+                    _ => MAX_MISSES,
+                };
                 let is_due = !is_taken
-                    && history.misses < MAX_MISSES
+                    && history.misses < max_misses
                     && (is_needed || (history.firings == 0 && !is_foreign));
                 let turn = if is_due {
                     u64::from(history.misses)

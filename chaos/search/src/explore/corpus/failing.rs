@@ -54,6 +54,7 @@ impl Explorer {
             return;
         };
         ledger.begin_search();
+        ledger.retain_calls_in(&self.profile.subject.base.layout());
         let [shard, shards] = self.report.shard.unwrap_or([1, 1]);
         ledger.failing.retain(|_, saved| {
             let owner = std::mem::replace(&mut saved.shard, shard);

@@ -143,13 +143,9 @@ impl Vocabulary {
     }
 
     /// Adds the assertions, the repeated commands and the calls that the history shows, and returns its leaders with the times at which they were reported.
-    fn add_history(
-        &mut self,
-        history: &Path,
-        plan: &Plan,
-        result: &RunResult,
-    ) -> Vec<(u64, String)> {
+    fn add_history(&mut self, history: &Path, plan: &Plan) -> Vec<(u64, String)> {
         let mut leaders: Vec<(u64, String)> = Vec::new();
+        let mut readiness = Vec::new();
         let lines = fs::File::open(history)
             .into_iter()
             .flat_map(|file| BufReader::new(file).split(b'\n').map_while(Result::ok));
@@ -172,12 +168,13 @@ impl Vocabulary {
                 }) if assertion.is_satisfied() && !assertion.kind.is_invariant() => {
                     self.add_at(Event::Assertion(assertion.id), &[at_us]);
                 }
+                Line::Readiness(change) => readiness.push(change),
                 Line::End { circumstances, .. } => {
                     for tally in circumstances.commands.iter().flat_map(|all| &all.tallies) {
                         self.add_command(tally);
                     }
                     if let Some(log) = &circumstances.calls {
-                        self.add_calls(log, &plan.layout(), &result.faults);
+                        self.add_calls(log, &plan.layout(), &readiness);
                     }
                 }
                 _ => {}
@@ -353,7 +350,7 @@ pub fn observe(
             vocabulary.add_times(event, &times_us);
         }
     }
-    let leaders = vocabulary.add_history(&nodes.with_file_name("history.jsonl"), plan, result);
+    let leaders = vocabulary.add_history(&nodes.with_file_name("history.jsonl"), plan);
     if !plan
         .system
         .description()

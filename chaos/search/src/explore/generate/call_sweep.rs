@@ -11,7 +11,7 @@ use super::episodes::Sweep;
 use super::fresh::Limits;
 use crate::explore::Explorer;
 use crate::explore::candidate::fault::{Cause, When};
-use crate::explore::corpus::calls::{Call, CallPair, MAX_MISSES};
+use crate::explore::corpus::calls::{Call, CallPair, MAX_MISSES, START_MARGIN};
 use crate::explore::corpus::event::Event;
 use crate::explore::corpus::ledger::Aim;
 use crate::explore::corpus::stimulus::Stimulus;
@@ -24,8 +24,6 @@ use paxosctl_engine::fault::NodeSelector;
 /// The name of the strategy.
 pub(in crate::explore) const CALLS: &str = "calls";
 
-/// The time of the first trigger. The calls before it are known to need no fault.
-const LEAD: f64 = 1.0;
 /// The least time between two triggers, and the time that each miss of a pair adds.
 const SPACING: f64 = 0.15;
 const MISS_SPACING: f64 = 0.4;
@@ -33,8 +31,9 @@ const MISS_SPACING: f64 = 0.4;
 const OVERLAP: f64 = 5.0;
 /// The time that a restart is taken to need until one is measured.
 const ASSUMED_RESTART: f64 = 1.0;
-/// The time that a series of losses is taken to need.
+/// The time that a series of losses is taken to need, and the time that it gets after a miss. Slow series overlap.
 const SERIES_LENGTH: f64 = 2.0;
+const SLOW_SERIES_LENGTH: f64 = 30.0;
 /// A sweep arms triggers for this long, or for this multiple of the cluster's start.
 const ARMING: f64 = 10.0;
 const OVERHEAD_FACTOR: f64 = 3.0;
@@ -139,6 +138,11 @@ impl Sweep {
         };
         let begin = now + stimulus.span(restart).max(stimulus.delay.min(ARMING));
         self.now = begin + absence * share + SPACING + misses * MISS_SPACING;
+        if spec.batch == Batch::Series && pair.history.misses > 0 {
+            return self
+                .now
+                .max(begin + SLOW_SERIES_LENGTH.min(profile.sweep_limit()));
+        }
         self.now.max(begin + absence)
     }
 }
@@ -198,7 +202,8 @@ impl Explorer {
         };
         let first_class = class(&sweep, first);
         let overhead = profile.timing.overhead.as_secs_f64();
-        let end = LEAD + (ARMING.max(OVERHEAD_FACTOR * overhead)).min(profile.sweep_limit());
+        let end =
+            START_MARGIN + (ARMING.max(OVERHEAD_FACTOR * overhead)).min(profile.sweep_limit());
         let mut healed: f64 = 0.0;
         for pair in pairs {
             if sweep.now >= end || sweep.schedule.len() >= MAX_FAULTS {
@@ -228,7 +233,7 @@ impl Profile {
         } else {
             ASSUMED_RESTART
         };
-        (schedule.pace, sweep.now) = (1.0, LEAD);
+        (schedule.pace, sweep.now) = (1.0, START_MARGIN);
         schedule.kinds.extend(&self.call_kinds);
         schedule.kinds.insert(first.disruption.spec().kind);
         if self.subject.spares_majority() {

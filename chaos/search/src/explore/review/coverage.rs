@@ -8,6 +8,7 @@ use super::has_traffic;
 use super::reached::orders;
 use crate::explore::Explorer;
 use crate::explore::corpus::ledger::AimOutcome;
+use crate::explore::disruption::{Disruption, REPEATED_LOSSES};
 use crate::explore::screening::SCREENING;
 use crate::explore::summary::activity::PASSING_DIR;
 use crate::explore::summary::obligations::Need;
@@ -167,10 +168,14 @@ impl Explorer {
             .aims()
             .filter(|(position, _)| was_reached(*position))
             .map(|(position, aim)| {
+                // A violation, such as an empty pool, may be the reason that the calls ended.
+                let is_short_series = aim.disruption == Some(Disruption::RepeatedLoss)
+                    && rows(position).count() < REPEATED_LOSSES as usize
+                    && !is_violated;
                 let outcome = match rows(position).map(|row| row.bit).max() {
                     None => AimOutcome::NeverFired,
-                    Some(false) => AimOutcome::NoEffect,
-                    Some(true) => AimOutcome::Effective,
+                    Some(true) if !is_short_series => AimOutcome::Effective,
+                    Some(_) => AimOutcome::NoEffect,
                 };
                 self.report.reach.idle_faults +=
                     rows(position).filter(|row| !row.bit).count() as u64;

@@ -12,6 +12,7 @@ use paxosctl_engine::saved::history::micros;
 use paxosctl_engine::saved::record::{
     CallBatch, CallKind, CallLevel, CallLog, CallOrigin, CallOutcome,
 };
+use paxosctl_engine::under_test::Readiness;
 
 /// The origin, the two hosts and the name of calls.
 type Route = (CallOrigin, &'static str, &'static str, &'static str);
@@ -27,11 +28,19 @@ const STEADY: [Route; 5] = [
 const REFUND: Route = (CallOrigin::Node, "s2", "pay", "POST /refund");
 /// A server makes it while it starts.
 const MIGRATION: Route = (CallOrigin::Node, "s2", "s1", "CREATE orders");
+/// A worker makes it once a second.
+const POLL: Route = (CallOrigin::Node, "s3", "s1", "UPDATE jobs");
+/// It is too rare for a series of losses.
+const CLEANUP: Route = (CallOrigin::Node, "s3", "s1", "DELETE jobs");
 
 fn application(survives: &str) -> Explorer {
+    application_with("pay", survives)
+}
+
+fn application_with(sidecar: &str, survives: &str) -> Explorer {
     let plan = parse(&format!(
         "version: 1\nsystem: {{name: shop, load: ./order, checks: {{audit: ./check}}, survives: {survives}, \
-         beside: {{pay: {{start: pay, ready: {{tcp: 3}}}}}}, roles: {{db: {{count: 1, start: db, ready: {{tcp: 1}}}}, \
+         beside: {{{sidecar}: {{start: pay, ready: {{tcp: 3}}}}}}, roles: {{db: {{count: 1, start: db, ready: {{tcp: 1}}}}, \
          app: {{count: 2, tolerates: 1, after: db, start: app, ready: {{tcp: 2}}}}}}}}\n"
     ));
     Explorer::new(Subject::plan(plan), 1, None)
@@ -74,12 +83,38 @@ fn run(plan: &Plan) -> RunResult {
     };
     let mut faults = plan.faults.iter();
     (result.faults).retain(|_| faults.next().is_some_and(fires));
+    for fault in plan.faults.iter().filter(|fault| fault.times == 20) {
+        let calls = if awaits(fault, POLL.3) {
+            (micros(plan.traffic_end()) - armed_us(fault)) / 1_000_000
+        } else if awaits(fault, CLEANUP.3) {
+            1
+        } else {
+            20
+        };
+        let first = result
+            .faults
+            .iter()
+            .find(|row| row.fault == fault.id)
+            .cloned();
+        (result.faults).extend((1..calls.min(20)).filter_map(|_| first.clone()));
+    }
     result
+}
+
+/// A restart of s2, which is ready after half a second.
+fn restart(at_us: u64) -> [Readiness; 2] {
+    [(at_us, false), (at_us + 500_000, true)].map(|(at_us, is_ready)| Readiness {
+        at_us,
+        server: "s2".to_owned(),
+        is_ready,
+    })
 }
 
 fn vocabulary(steady: &[Route], trial: &Trial, plan: &Plan, result: &RunResult) -> Vocabulary {
     let restarts = result.faults.iter().filter(|row| row.ready_us.is_some());
-    let starts_us = restarts.filter_map(|row| row.healed_at_us).chain([0]);
+    let mut restarts_us = Vec::from_iter(restarts.filter_map(|row| row.healed_at_us));
+    restarts_us.sort_unstable();
+    let starts_us = restarts_us.iter().copied().chain([0]);
     let times_us = || (0..micros(trial.length())).step_by(100_000);
     let calls = (steady.iter())
         .flat_map(|route| times_us().map(|at_us| (*route, at_us)))
@@ -88,6 +123,14 @@ fn vocabulary(steady: &[Route], trial: &Trial, plan: &Plan, result: &RunResult) 
             (refunds_us(plan).into_iter())
                 .filter_map(|at_us| steady.contains(&STEADY[2]).then_some((REFUND, at_us))),
         );
+    let mut readiness = Vec::from_iter(restarts_us.iter().copied().flat_map(restart));
+    readiness.sort_by_key(|change| change.at_us);
+    let mut vocabulary = observe(Path::new("no-nodes"), &[], trial, plan, result);
+    vocabulary.add_calls(&call_log(calls), &plan.layout(), &readiness);
+    vocabulary
+}
+
+fn call_log(calls: impl IntoIterator<Item = (Route, u64)>) -> CallLog {
     let mut log = CallLog::default();
     for ((origin, caller, callee, name), at_us) in calls {
         (log.batches).push(CallBatch::from((log.kinds.len() as u32, 1, at_us, 1, 0)));
@@ -104,9 +147,7 @@ fn vocabulary(steady: &[Route], trial: &Trial, plan: &Plan, result: &RunResult) 
             code: None,
         });
     }
-    let mut vocabulary = observe(Path::new("no-nodes"), &[], trial, plan, result);
-    vocabulary.add_calls(&log, &plan.layout(), &result.faults);
-    vocabulary
+    log
 }
 
 /// Searches for ten minutes. Returns the trials with their plans.
@@ -255,4 +296,81 @@ fn a_continued_search_begins_with_the_pairs_that_are_left() {
         Vec::from_iter(due.map(|pair| (&*pair.call.name, pair.disruption))),
         ["INSERT orders", "SELECT orders"].map(|name| (name, Disruption::Pause))
     );
+}
+
+#[test]
+fn a_mock_of_the_setup_is_a_callee_but_an_address_is_none() {
+    let mut explorer = application("[process, network]");
+    let routes = [
+        (CallOrigin::Node, "s2", "load1", "POST /mail"),
+        (CallOrigin::Node, "s2", "10.0.0.99", "GET /"),
+        (CallOrigin::Node, "s2", "s1", CallKind::OTHER),
+    ];
+    search(&mut explorer, &routes);
+    let [call] = &explorer.report.calls[..] else {
+        panic!("{:?}", explorer.report.calls);
+    };
+    assert_eq!((&*call.from, &*call.to), ("app", "clients"));
+    assert!(call.faults.values().all(|tries| *tries > 0), "{call:?}");
+}
+
+#[test]
+fn a_continued_search_drops_the_calls_of_a_party_that_is_gone() {
+    let mut earlier = application("[process, network]");
+    search(&mut earlier, &STEADY);
+    assert!(earlier.ledger().json().contains(r#""to":"pay""#));
+    let mut explorer = application_with("billing", "[process, network]");
+    explorer.inherit(vec![earlier.ledger().clone()]);
+    let ledger = explorer.ledger().json();
+    assert!(ledger.contains(r#""to":"db""#) && !ledger.contains(r#""to":"pay""#));
+}
+
+#[test]
+fn a_named_kind_is_tested_or_noted_without_commands() {
+    let explorer =
+        |survives| Explorer::new(described(3, &format!("survives: {survives}")), 1, None);
+    let network = explorer("[process, network]");
+    assert!(!plan_of(&network, &network.baseline()).observes_calls());
+    for survives in ["[process, lose, hold]", "[process, silence, respond]"] {
+        let mut explorer = explorer(survives);
+        let runs = search(&mut explorer, &[]);
+        assert!(runs[0].1.observes_calls());
+        let notes = explorer.report.notes.concat();
+        assert!(notes.contains("no fault was aimed at a call"), "{notes}");
+    }
+}
+
+#[test]
+fn a_short_series_gets_more_time_and_prevents_no_pass() {
+    let mut explorer = application("[process, network]");
+    let runs = search(&mut explorer, &[POLL, CLEANUP]);
+    let is_complete = |(_, plan): &(Trial, Plan)| run(plan).faults.len() >= plan.faults.len() + 19;
+    assert!(runs.iter().any(is_complete));
+    let tried = (explorer.report.calls.iter())
+        .map(|call| (&*call.name, call.faults[&Disruption::RepeatedLoss] > 0));
+    assert_eq!(Vec::from_iter(tried), [(CLEANUP.3, false), (POLL.3, true)]);
+    assert!(!explorer.has_due_calls());
+    assert_eq!(explorer.report.reasons(), [""; 0]);
+}
+
+#[test]
+fn the_calls_of_a_start_are_not_swept_even_if_no_fault_caused_it() {
+    let mut explorer = application("[process, network]");
+    let (trial, mut vocabulary) = (explorer.baseline(), Vocabulary::default());
+    let log = call_log([
+        (MIGRATION, 600_000),
+        (STEADY[3], 600_000),
+        (STEADY[0], 1_100_000),
+        (MIGRATION, 1_300_000),
+        (MIGRATION, 2_000_000),
+    ]);
+    vocabulary.add_calls(
+        &log,
+        &plan_of(&explorer, &trial).layout(),
+        &restart(1_200_000),
+    );
+    explorer.learn(&trial, vocabulary);
+    let pairs = explorer.call_pairs();
+    let names = BTreeSet::from_iter(pairs.iter().map(|pair| &*pair.call.name));
+    assert_eq!(names, BTreeSet::from([STEADY[0].3]));
 }

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use super::claim::spares_majority;
 use super::repeat::{LEAD_IN, TAIL, is_repeatable, with_traffic_until};
 use super::rewrite::{MARGIN, round_up, with_faults};
 use super::trace::{Firing, Trace};
@@ -15,7 +16,6 @@ use paxosctl_engine::fault::{
     CallPattern, CallSelector, CallStage, FaultEffect, FaultSpec, NodeSelector, Selector,
 };
 use paxosctl_engine::plan::{Arming, Fault, Plan, Trigger, TriggerEvent};
-use paxosctl_engine::saved::record::{CallKind, CallLevel, CallOrigin};
 use paxosctl_engine::saved::result::RunResult;
 use paxosctl_engine::system::Layout;
 
@@ -40,6 +40,8 @@ pub(super) const MIN_FAILURES: u32 = 4;
 #[derive(Debug, Clone)]
 pub(super) struct Suspect {
     fault: Fault,
+    /// Under `spare: majority`, the trigger that keeps the fault at the failing run's victim.
+    victim_trigger: Option<Trigger>,
     /// Its relative chance to be the cause.
     weight: u32,
     /// The time that its trigger may take to fire.
@@ -89,15 +91,6 @@ pub(super) fn suspects(plan: &Plan, trace: &Trace) -> Vec<Suspect> {
 }
 
 impl Evidence<'_> {
-    fn pattern(&self, kind: &CallKind) -> CallPattern {
-        let party = |host| Some(self.layout.party_of(host).to_owned());
-        CallPattern {
-            from: party(&kind.caller),
-            to: party(&kind.callee),
-            name: Some(kind.name.clone()),
-        }
-    }
-
     /// The suspect that injects `fault` at these calls.
     fn suspect(
         &self,
@@ -108,7 +101,9 @@ impl Evidence<'_> {
     ) -> Suspect {
         let (mut count, mut is_write) = (0, false);
         for (kind, calls) in &self.trace.calls {
-            if pattern.name.as_ref() == Some(&kind.name) && self.pattern(kind) == pattern {
+            if pattern.name.as_ref() == Some(&kind.name)
+                && kind.pattern(&self.layout).as_ref() == Some(&pattern)
+            {
                 count += calls;
                 is_write |= kind.is_write;
             }
@@ -126,10 +121,20 @@ impl Evidence<'_> {
             (is_instantaneous, 2),
         ];
         let applicable = factors.iter().filter(|(applies, _)| *applies);
-        let mut event = TriggerEvent::call(stage, pattern);
-        if let TriggerEvent::Match(wanted) = &mut event {
-            wanted.nth = nth.into();
-        }
+        let trigger = |pattern| {
+            let mut event = TriggerEvent::call(stage, pattern);
+            if let TriggerEvent::Match(wanted) = &mut event {
+                wanted.nth = nth.into();
+            }
+            Trigger::from(event)
+        };
+        let victim_trigger = match fault.awaited_call() {
+            Some(own) if spares_majority(self.plan) => Some(trigger(CallPattern {
+                name: pattern.name.clone(),
+                ..own.pattern.clone()
+            })),
+            _ => None,
+        };
         let has_fired = firing.call.is_some();
         let delay = if has_fired { fault.at } else { Duration::ZERO };
         let repeats = is_instantaneous && nth > 1 && !self.trace.is_expectation;
@@ -138,12 +143,13 @@ impl Evidence<'_> {
                 id: String::new(),
                 line: 0,
                 at: delay,
-                when: Some(event.into()),
+                when: Some(trigger(pattern)),
                 every: None,
                 times: if repeats { FIRINGS } else { 1 },
                 drawn_by: None,
                 ..fault.clone()
             },
+            victim_trigger,
             weight: applicable.map(|(_, factor)| factor).product(),
             wait: (interval * nth * WAIT_MARGIN).min(end),
             outage: delay + fault.lasts.unwrap_or_default() + firing.ready,
@@ -158,13 +164,10 @@ impl Evidence<'_> {
         let survives_loss = description.is_some_and(|known| known.survives.claims(&LOSE, false));
         let mut found = Vec::new();
         for (kind, _) in &self.trace.calls {
-            let pattern = self.pattern(kind);
-            if pattern.from == pattern.to
-                || kind.origin == CallOrigin::Check
-                || kind.level == CallLevel::Connection
-            {
+            let pattern = kind.pattern(&self.layout);
+            let Some(pattern) = pattern.filter(|pattern| pattern.from != pattern.to) else {
                 continue;
-            }
+            };
             let mut add = |stage, spec, lasts| {
                 let fault = Fault {
                     spec,
@@ -228,6 +231,10 @@ pub(super) fn plan_of(original: &Plan, suspects: &[Suspect], effort: u32) -> Pla
         let mut fault = suspect.fault.clone();
         fault.id = format!("f{number}");
         fault.times *= effort;
+        // Several faults or firings must not hit several servers of a role.
+        if suspects.len() > 1 || effort > 1 {
+            fault.when = suspect.victim_trigger.clone().or(fault.when);
+        }
         for when in fault.when.iter_mut().filter(|_| number > 1) {
             when.from = Some(Arming::Time(round_up(armed)));
         }

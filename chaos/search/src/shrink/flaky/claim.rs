@@ -205,7 +205,7 @@ fn faulty_servers(
 ) -> Vec<String> {
     let (spec, servers) = (&fault.spec, plan.servers());
     if matches!(spec.on, Selector::Calls(_)) {
-        return Vec::new();
+        return Vec::from_iter(call_victim(plan, fault, firing));
     }
     let FaultEffect::Links(effect) = spec.effect() else {
         // `s1/side` is a process of s1.
@@ -235,11 +235,34 @@ fn faulty_servers(
     sides.min_by_key(Vec::len).unwrap_or_default()
 }
 
+pub(super) fn spares_majority(plan: &Plan) -> bool {
+    (plan.system.description()).is_some_and(|known| known.survives.spare_majority)
+}
+
+/// The server to which a held or silent call counts under `spare: majority`: the caller if that may fail, or else the callee.
+fn call_victim(plan: &Plan, fault: &Fault, firing: &Firing) -> Option<String> {
+    let is_lasting = matches!(fault.spec.effect(), FaultEffect::Call(fate) if fate.is_lasting());
+    if !is_lasting || !spares_majority(plan) {
+        return None;
+    }
+    let (call, layout) = (firing.call.as_ref()?, plan.layout());
+    let may_fail = |host: &&String| {
+        layout
+            .group_of(host)
+            .is_some_and(|group| group.tolerates > 0)
+    };
+    [&call.caller, &call.callee]
+        .into_iter()
+        .find(may_fail)
+        .cloned()
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
     use super::*;
+    use paxosctl_engine::saved::record::HeldCall;
 
     const SPARE: &str = "survives: {faults: [process, network], spare: majority}";
     const KILL: &str = "{at: 1s, kill: s1, restart_after: 1s}";
@@ -268,11 +291,21 @@ mod tests {
         let firing = |fault: &Fault| {
             let (mut view, mut rng) = (ClusterView::from_plan(plan), injection_rng(1, "", 1));
             view.leader = Some("s1".to_owned());
+            let call = fault.awaited_call().map(|awaited| HeldCall {
+                stage: awaited.stage,
+                caller: awaited.pattern.from.clone().unwrap(),
+                callee: awaited.pattern.to.clone().unwrap(),
+                from: String::new(),
+                to: String::new(),
+                name: String::new(),
+            });
+            view.call = call.clone().map(|call| (call.caller, call.callee));
             let target = schedule::resolve(&fault.spec, &view, &mut rng).unwrap();
             Firing {
                 fault: fault.id.clone(),
                 at: fault.at,
                 resolved: target.names(),
+                call,
                 healed: fault.lasts.map(|lasts| fault.at + lasts),
                 ready: Duration::from_secs(2),
                 ..Firing::default()
@@ -320,6 +353,19 @@ mod tests {
         assert!(!counts(SPARE, (3, &late), (3, &early)));
         assert!(counts(SPARE, (3, &early), (3, &early)));
         assert!(!counts(SPARE, (3, &early), (1, KILL)));
+    }
+
+    #[test]
+    fn held_calls_stay_at_one_server_if_a_majority_is_spared() {
+        let [same, other] = ["from: s1, to: s3", "from: load1, to: s2"].map(|second| {
+            format!(
+                "{{when: {{response: {{from: s1, to: s2}}}}, for: 2s, hold: call()}}, \
+                 {{when: {{response: {{{second}}}}}, for: 2s, silence: call()}}"
+            )
+        });
+        assert!(counts(SPARE, (3, KILL), (3, &same)));
+        assert!(!counts(SPARE, (3, &same), (3, &other)));
+        assert!(counts("", (3, &same), (3, &other)));
     }
 
     #[test]

@@ -75,7 +75,8 @@ pub enum Trial {
 pub struct Limits {
     /// The total time, including the final measurement.
     pub time: Duration,
-    /// Further time, which is used only if no small plan has failed by the end of `time`, or the best one rarely fails with other seeds.
+    /// Further time, which is used only if no small plan has failed by the end of `time`, if the best one rarely fails with other seeds,
+    /// or to finish a bisection of calls.
     pub reserve: Duration,
     /// Number of concurrent runs.
     pub jobs: usize,

@@ -134,6 +134,8 @@ struct Search<'a> {
     overhead: Duration,
     /// The time limit, with the reserve once that is needed.
     time: Duration,
+    /// Whether a group of faults at calls has failed, and is being narrowed to one.
+    is_narrowing: bool,
     /// The longest traffic of a candidate.
     longest: Duration,
 }
@@ -161,6 +163,7 @@ pub(super) fn run(
         void_in_a_row: 0,
         overhead: Duration::ZERO,
         time: limits.time,
+        is_narrowing: false,
         longest: round_up((end * MAX_GROWTH).min(limits.time / 20)).max(end),
     };
     let first = match limits.is_deterministic {
@@ -190,6 +193,7 @@ pub(super) fn run(
     if let Some(found) = search.isolate_call(&original, trace) {
         return found;
     }
+    search.is_narrowing = false;
     let ending = search.search();
     search.cancel();
     search.finish(ending)
@@ -247,8 +251,12 @@ impl Search<'_> {
         }
     }
 
-    /// The time at which the search must end, to leave time for the fresh runs.
+    /// The time at which the search must end, to leave time for the fresh runs. A bisection that makes progress may take that
+    /// time and the reserve, since one fault at one call says more than a rate or an explanation.
     fn deadline(&self) -> Duration {
+        if self.is_narrowing {
+            return self.limits.time.saturating_add(self.limits.reserve);
+        }
         let run = self.entries[self.current].plan.traffic_end() + self.overhead;
         let rounds = FRESH_RUNS.div_ceil(self.limits.jobs as u32);
         self.time - (run * rounds).min(self.time / 3)

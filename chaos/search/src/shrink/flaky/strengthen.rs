@@ -1,9 +1,11 @@
 //! Variants of a minimized plan for a regression test: one that survives edits of the program, and those that may fail more often.
 
+use super::claim::spares_majority;
 use super::repeat::{is_repeatable, recovery_gap, repeated, with_traffic_until};
 use super::rewrite::as_happened;
 use super::trace::Trace;
 use paxosctl_engine::check::presuppositions::{fault_dependency, presupposes_traffic};
+use paxosctl_engine::fault::NodeSelector;
 use paxosctl_engine::plan::{
     Activity, Arming, Failpoint, Fault, Plan, TrafficAction, TriggerEvent,
 };
@@ -54,8 +56,11 @@ pub fn without_ordinals(
 }
 
 /// The plan without the times of its triggers, and without the digests of Redis scripts, which an edit changes. Each fault is armed
-/// by the one before it instead. `None` if it has neither, or if a fault does not wait for a call.
+/// by the one before it instead. `None` if it has neither, if a fault does not wait for a call, or if the faults must not overlap.
 pub fn without_call_details(plan: &Plan) -> Option<Plan> {
+    if plan.faults.len() > 1 && may_change_victim(plan) {
+        return None;
+    }
     let mut general = plan.clone();
     let mut previous: Option<String> = None;
     for fault in &mut general.faults {
@@ -83,7 +88,10 @@ pub fn without_call_details(plan: &Plan) -> Option<Plan> {
 /// The plan with longer traffic, throughout which its faults repeat. `None` if a correct system might not survive that. `trace` is that
 /// of one of its failing runs.
 pub fn with_more_firings(plan: &Plan, trace: &Trace) -> Option<Plan> {
-    if !may_be_harsher(plan, trace) || !plan.faults.iter().all(is_repeatable) {
+    if !may_be_harsher(plan, trace)
+        || !plan.faults.iter().all(is_repeatable)
+        || may_change_victim(plan)
+    {
         return None;
     }
     let end = plan.traffic_end() * FACTOR;
@@ -112,6 +120,31 @@ pub fn with_more_load(plan: &Plan, trace: &Trace) -> Option<Plan> {
     }
     (may_be_harsher(plan, trace) && !presupposes_traffic(plan) && busier.traffic != plan.traffic)
         .then_some(busier)
+}
+
+/// Whether a majority must be spared, and the calls decide which server a fault hits. A trigger on a call does not wait for the
+/// recovery of the previous victim.
+fn may_change_victim(plan: &Plan) -> bool {
+    let layout = plan.layout();
+    let is_one_server = |party: &Option<String>| {
+        let hosts = party.as_ref().map(|party| layout.hosts_of(party, &[]));
+        matches!(hosts.as_deref(), Some([host]) if layout.group_of(host).is_some())
+    };
+    let has_open_victim = |fault: &Fault| {
+        fault.awaited_call().is_some_and(|call| {
+            let (from, to) = (&call.pattern.from, &call.pattern.to);
+            if fault.spec.selects(&NodeSelector::Caller) {
+                !is_one_server(from)
+            } else if fault.spec.selects(&NodeSelector::Callee) {
+                !is_one_server(to)
+            } else {
+                // The firings of a single hold follow each other, and need no recovery.
+                let may_overlap = fault.lasts.is_some() && plan.faults.len() > 1;
+                may_overlap && !is_one_server(from) && !is_one_server(to)
+            }
+        })
+    };
+    spares_majority(plan) && plan.faults.iter().any(has_open_victim)
 }
 
 fn may_be_harsher(plan: &Plan, trace: &Trace) -> bool {

@@ -21,34 +21,30 @@ pub(super) fn read_pattern(
     names: &NodeNames,
 ) -> Option<CallPattern> {
     let errors_before = reader.errors.count();
-    let mut party = |key, is_caller| read_party(reader, keys.get(key)?, names, is_caller);
+    let mut party = |key, noun| read_party(reader, keys.get(key)?, names, noun);
     let pattern = CallPattern {
-        from: party("from", true),
-        to: party("to", false),
+        from: party("from", "caller"),
+        to: party("to", "callee"),
         name: (reader.text(keys.get("name"))).map(|name| name.trim().to_owned()),
     };
     (reader.errors.count() == errors_before).then_some(pattern)
 }
 
-/// `None` for `any`, and after an error. Clients only make calls.
+/// `None` for `any`, and after an error. A load is a callee too, since a mock that the setup starts listens on its host.
 fn read_party(
     reader: &mut Reader,
     entry: RawEntry,
     names: &NodeNames,
-    is_caller: bool,
+    noun: &str,
 ) -> Option<String> {
     let party = names.canonical_client(reader.text(entry)?);
     let (layout, servers) = (&names.layout, names.server_names());
     let groups = layout.roles.iter().chain(&layout.groups);
     let services = layout.services.iter().map(|(_, service)| service);
-    let clients = names.clients.iter().filter(|_| is_caller);
-    let nodes = layout.sidecars.iter().chain(&servers).chain(clients);
+    let nodes = layout.sidecars.iter().chain(&servers).chain(&names.clients);
     let own = groups.map(|group| &group.name).chain(services).chain(nodes);
-    let keywords = ["servers"]
-        .into_iter()
-        .chain(is_caller.then_some("clients"));
     let mut known = Vec::new();
-    for name in own.map(String::as_str).chain(keywords) {
+    for name in own.map(String::as_str).chain(["servers", "clients"]) {
         if !known.contains(&name) {
             known.push(name);
         }
@@ -57,7 +53,6 @@ fn read_party(
         return Some(party);
     }
     if party != "any" {
-        let noun = if is_caller { "caller" } else { "callee" };
         let help = suggest_or_list(&party, &known, &format!("{} has", names.owner()));
         reader.error(entry.value.span, format!("unknown {noun} `{party}`"), help);
     }
@@ -170,6 +165,8 @@ mod tests {
             r#"{when: {request: {to: s1}}, respond: {call: call(), status: 504, execute: true}}"#,
             r#"{when: {request: {to: s1}}, respond: {call: call()}}"#,
             r#"{when: {request: {to: s1}}, respond: call()}"#,
+            r#"{when: {request: {from: s1, to: clients}}, lose: call()}"#,
+            r#"{at: 1s, respond: {to: load1}}"#,
             r#"{at: 1s, respond: {}}"#,
             r#"{at: 1s, for: 3s, respond: {to: s1, name: "POST /a*", status: 200, headers: {Retry-After: 1, A: "b=c"}, body: "{“a”: 1}", probability: 50%}}"#,
         ] {
@@ -229,8 +226,8 @@ mod tests {
                 "unknown caller `app`",
             ),
             (
-                "{when: {request: {to: load1}}, lose: call()}",
-                "unknown callee `load1`",
+                "{when: {request: {to: load2}}, lose: call()}",
+                "unknown callee `load2`",
             ),
             (
                 "{when: {response: {}}, respond: {call: call()}}",

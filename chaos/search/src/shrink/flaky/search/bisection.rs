@@ -16,7 +16,7 @@ use paxosctl_text::count;
 const MIN_GROUPS: usize = 4;
 /// The factor on the firings and the traffic of a second attempt.
 const SECOND_EFFORT: u32 = 3;
-/// The share of the search's time or runs after which no further group starts.
+/// The share of the search's time or runs after which no further group starts, unless a group has failed.
 const MAX_SHARE: f64 = 0.6;
 /// The most runs without the fault, unless one of them fails.
 const CONTROL_RUNS: usize = 4;
@@ -82,13 +82,14 @@ impl Search<'_> {
         suspects: &mut Vec<Suspect>,
         effort: u32,
     ) -> Option<usize> {
-        while self.used() < MAX_SHARE {
+        while self.is_narrowing || self.used() < MAX_SHARE {
             let groups = groups(suspects, self.limits.jobs.max(MIN_GROUPS));
             let entries = Vec::from_iter(groups.iter().map(|group| {
                 let prior = self.entries[0].prior;
                 self.add(plan_of(original, group, effort), "at single calls", prior)
             }));
             let position = self.first_failing(&entries)?;
+            self.is_narrowing = true;
             let (group, entry) = (groups[position], &self.entries[entries[position]]);
             let trace = entry.trace.as_ref()?;
             let fired = (group.iter().zip(&entry.plan.faults))

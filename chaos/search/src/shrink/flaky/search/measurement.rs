@@ -98,7 +98,7 @@ impl Search<'_> {
         loop {
             while open < self.limits.jobs
                 && started < runs
-                && (started < least || self.runner.now() < self.time)
+                && (started < least || self.runner.now() < self.time.max(self.deadline()))
             {
                 self.runner
                     .start(self.started as usize, &reseeded(plan, started + 1));

@@ -1,6 +1,7 @@
 //! Tests the minimization of faults at calls, against a model of an application.
 
 use super::*;
+use crate::shrink::flaky::calls::{plan_of, suspects};
 use crate::shrink::nodes::without_clients;
 use paxosctl_engine::fault::CallStage;
 use paxosctl_engine::plan::{Arming, emit};
@@ -124,14 +125,22 @@ impl Runner for Application {
 
 /// The minimized plan, and the time that the search took.
 fn minimized(plan: &Plan, needs: &[usize], accidents: u32) -> (Plan, Duration) {
+    minimized_within(&Limits::new(TEN_MINUTES, 4), plan, needs, accidents)
+}
+
+fn minimized_within(
+    limits: &Limits,
+    plan: &Plan,
+    needs: &[usize],
+    accidents: u32,
+) -> (Plan, Duration) {
     let mut runner = Application {
         needs: needs.to_vec(),
         accidents,
         now: Duration::ZERO,
         running: BTreeMap::new(),
     };
-    let limits = Limits::new(TEN_MINUTES, 4);
-    let found = minimize(plan, 1, &trace(plan), &limits, &mut runner, &mut |_| {});
+    let found = minimize(plan, 1, &trace(plan), limits, &mut runner, &mut |_| {});
     (found.plan.unwrap(), runner.now)
 }
 
@@ -155,6 +164,15 @@ fn a_hundred_faults_shrink_to_one_without_times_in_about_a_minute() {
         assert_loses_only(&plan, table);
         assert!(time < Duration::from_secs(seconds), "{table}: {time:?}");
     }
+}
+
+#[test]
+fn a_bisection_may_take_the_time_of_the_measurement_and_the_explanation() {
+    let limits = Limits {
+        reserve: Duration::from_secs(15),
+        ..Limits::new(Duration::from_secs(30), 4)
+    };
+    assert_loses_only(&minimized_within(&limits, &sweep(), &[30], 0).0, 30);
 }
 
 #[test]
@@ -192,6 +210,47 @@ fn a_kept_test_has_no_times_and_no_digests() {
         [("EVAL *", None, None), ("GET", after_first, None)]
     );
     assert!(without_call_details(&general).is_none());
+}
+
+fn with_spared_majority(faults: &str) -> Plan {
+    parsed(&format!(
+        "version: 1\nsystem: {{name: kv, load: ./order, checks: ./check, servers: {{start: ./kv, ready: {{tcp: 1}}}}, \
+         survives: {{spare: majority}}}}\ncluster: {{servers: 3}}\n\
+         traffic: [{{at: 0s, for: 3s, load: {{clients: 4}}}}]\nfaults: [{faults}]"
+    ))
+}
+
+#[test]
+fn only_a_single_firing_leaves_the_victim_if_a_majority_is_spared() {
+    let plan = with_spared_majority(
+        "{when: {response: {from: s2, name: A}}, kill: caller(), restart_after: 1s}, \
+         {when: {response: {from: s2, name: B}}, hold: call(), for: 1s}",
+    );
+    let suspects = suspects(&plan, &trace(&plan));
+    for (count, effort, caller) in [(2, 1, "s2"), (1, 3, "s2"), (1, 1, "app")] {
+        for fault in plan_of(&plan, &suspects[..count], effort).faults {
+            let pattern = &fault.awaited_call().unwrap().pattern;
+            assert_eq!(pattern.from.as_deref(), Some(caller));
+        }
+    }
+}
+
+#[test]
+fn a_kept_test_spares_the_majority() {
+    let plan = with_spared_majority;
+    for (from, fault, may_repeat, may_overlap) in [
+        ("servers", "kill: caller(), restart_after: 1s", false, false),
+        ("s2", "kill: caller(), restart_after: 1s", true, true),
+        ("s2", "kill: callee(), restart_after: 1s", false, false),
+        ("servers", "hold: call(), for: 1s", true, false),
+        ("servers", "lose: call()", true, true),
+    ] {
+        let fault = format!("{{when: {{response: {{from: {from}}}, from: 1s}}, {fault}}}");
+        let repeated = with_more_firings(&plan(&fault), &Trace::default());
+        assert_eq!(repeated.is_some(), may_repeat, "{fault}");
+        let chained = without_call_details(&plan(&format!("{fault}, {fault}")));
+        assert_eq!(chained.is_some(), may_overlap, "{fault}");
+    }
 }
 
 #[test]
