@@ -77,8 +77,8 @@ pub(super) fn stop(clusters: &Clusters, cluster: &AnyCluster) -> Result<(), Fail
         ))
     };
     let supervisor = cluster.supervisor();
-    // The chat of an earlier release has no supervisor to ask. Its foreground `up` exits with the nodes.
-    let serves = cluster.is_current() || matches!(cluster, AnyCluster::Kept(_));
+    // A chat of control version 1 has no supervisor to ask. Its foreground `up` exits with the nodes.
+    let serves = cluster.is_supervised() || matches!(cluster, AnyCluster::Kept(_));
     if serves && let Some(supervisor) = supervisor {
         let stopped = Connection::open(clusters, cluster, &Interrupt::default())
             .and_then(|mut connection| connection.request(&Request::Stop));

@@ -38,7 +38,9 @@ const HEALERS_FILE: &str = "by_hand.json";
 /// Format version of the files that outlive `down`.
 pub(super) const VERSION: u32 = 1;
 /// Format version of a running cluster's state, which is also that of its supervisor's requests.
-pub(super) const CONTROL_VERSION: u32 = 2;
+pub(super) const CONTROL_VERSION: u32 = 3;
+/// The first control version in which every cluster has a supervisor that locks its directory and obeys `Stop`.
+pub(super) const SUPERVISED_VERSION: u32 = 2;
 
 /// Time to wait for another command's lock; enough for a start or a stop.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
@@ -196,7 +198,7 @@ impl RunningCluster {
     /// Whether the cluster runs. Only the nodes of control version 1 outlive the process that started them.
     pub fn is_up(&self) -> bool {
         self.supervisor().is_some()
-            || self.version < CONTROL_VERSION && !self.processes().is_empty()
+            || self.version < SUPERVISED_VERSION && !self.processes().is_empty()
     }
 }
 
@@ -477,11 +479,8 @@ pub(super) fn read_json<T: for<'a> Deserialize<'a>>(path: &Path) -> Result<Optio
         }
         Err(error) => return Err(access_error("read", path, error)),
     };
-    let known = |value: &serde_json::Value| {
-        value["version"] == VERSION || value["version"] == CONTROL_VERSION
-    };
     let value: serde_json::Value = serde_json::from_slice(text.as_bytes()).unwrap_or_default();
-    if !known(&value) {
+    if !(VERSION..=CONTROL_VERSION).any(|known| value["version"] == known) {
         return Err(Failure::Cluster(format!(
             "{} is corrupt or was written by another version of paxosctl; stop its processes with \
              that version, or remove the file if there are none",

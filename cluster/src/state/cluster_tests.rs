@@ -145,6 +145,21 @@ fn lock_is_exclusive() {
 }
 
 #[test]
+fn a_cluster_of_control_version_2_is_found_unless_it_is_a_copy() {
+    let home = tempfile::tempdir().expect("temp dir");
+    let clusters = Clusters::new(home.path());
+    let earlier = RunningCluster {
+        version: 2,
+        ..cluster("chat", me())
+    };
+    write(&clusters, &earlier);
+    assert!(clusters.any("chat").expect("readable").is_none());
+    let _lock = crate::process::lock_dir(&clusters.cluster_dir("chat")).expect("locked");
+    let found = clusters.any("chat").expect("readable").expect("there");
+    assert!(found.is_up() && found.is_supervised() && !found.is_current());
+}
+
+#[test]
 fn a_state_file_of_another_version_is_refused() {
     let home = tempfile::tempdir().expect("temp dir");
     let clusters = Clusters::new(home.path());

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use paxosctl_engine::name::runs_dir_name;
 
-use super::cluster::{CONTROL_VERSION, Clusters, RunningCluster};
+use super::cluster::{CONTROL_VERSION, Clusters, RunningCluster, SUPERVISED_VERSION};
 use super::external::SupervisedCluster;
 use crate::exit::Failure;
 use crate::process::{Identity, is_in_use};
@@ -56,11 +56,19 @@ impl AnyCluster {
 
     /// Whether the cluster's processes speak this release's control protocol.
     pub fn is_current(&self) -> bool {
-        CONTROL_VERSION
-            == match self {
-                AnyCluster::Chat(cluster) => cluster.version,
-                AnyCluster::Kept(cluster) => cluster.version,
-            }
+        self.version() == CONTROL_VERSION
+    }
+
+    /// Whether the cluster's release gives every cluster a supervisor, which locks its directory and obeys `Stop`.
+    pub fn is_supervised(&self) -> bool {
+        self.version() >= SUPERVISED_VERSION
+    }
+
+    fn version(&self) -> u32 {
+        match self {
+            AnyCluster::Chat(cluster) => cluster.version,
+            AnyCluster::Kept(cluster) => cluster.version,
+        }
     }
 
     /// Unwraps a chat cluster. `lacks` completes the error for other systems: `has no chat`.
@@ -90,7 +98,7 @@ impl Clusters {
         };
         // A supervisor locks its own directory, unless it is that of a stopped simulation.
         let is_copy = |cluster: &AnyCluster| {
-            cluster.is_current()
+            cluster.is_supervised()
                 && !matches!(cluster, AnyCluster::Kept(kept) if kept.is_stopped_simulation)
                 && is_in_use(&self.cluster_dir(name)).is_ok_and(|in_use| !in_use)
                 && cluster.supervisor().is_some()
