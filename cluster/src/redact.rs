@@ -11,7 +11,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::{Mutex, Once, PoisonError, RwLock, RwLockReadGuard};
 
-use paxosctl_engine::passwords::{Matches, Passwords, literal_passwords, overwrite, references};
+use paxosctl_engine::passwords::{Matches, Passwords, overwrite, references};
 use paxosctl_engine::plan::{Plan, dotenv_passwords, resolve_secret};
 use paxosctl_engine::system::{Description, SecretReference, UNMASKED};
 
@@ -93,12 +93,11 @@ pub fn has_passwords() -> bool {
 /// Warns once that the saved copies of a plan contain a password.
 pub fn warn_about_literals(plan: &Plan) {
     static WARNING: Once = Once::new();
-    let mut configurations = plan.configurations().into_iter();
-    if configurations.any(|description| !literal_passwords(&description).is_empty()) {
+    if !plan.literal_passwords().is_empty() {
         WARNING.call_once(|| {
             note(
                 "warning: the saved plans keep a literal password in clear text; before you share them, use \
-                 {secret:NAME}, or ${NAME} in a Compose file",
+                 {secret:NAME}, ${NAME} in a Compose file, or a made-up value in `respond`",
             );
         });
     }

@@ -18,10 +18,11 @@ use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use crate::system::Description;
 use search::Patterns;
 pub use search::{Matches, occurrences};
+use sources::literal_passwords;
+pub use sources::references;
 pub(crate) use sources::{
     SECRETS_DIR, Sources, is_option, is_secret_variable, passwords_in, passwords_in_source,
 };
-pub use sources::{literal_passwords, references};
 
 /// A shorter base64 or hexadecimal form would match by chance.
 const MIN_ENCODED_BYTES: usize = 6;

@@ -135,6 +135,24 @@ fn errors_do_not_quote_passwords() {
 }
 
 #[test]
+fn a_forged_response_can_have_literal_passwords() {
+    let keys =
+        r#"headers: {X-Api-Key: abcd1234, Retry-After: 1}, body: '{"access_token": "efgh5678"}'"#;
+    for fault in [
+        format!("at: 1s, for: 1s, respond: {{to: s1, {keys}}}"),
+        format!("when: {{request: {{to: s1}}}}, respond: {{call: call(), {keys}}}"),
+    ] {
+        let traffic = "traffic: [{at: 0s, for: 3s, load: {clients: 1, rate: 5/s}}]";
+        let text = format!(
+            "version: 1\nsystem: etcd\ncluster: {{servers: 1}}\n{traffic}\nfaults: [{{{fault}}}]"
+        );
+        let plan = crate::plan::parse("plan.yaml".as_ref(), &text).expect("it is valid");
+        let masked = plan.literal_passwords().mask("abcd1234 1 efgh5678");
+        assert_eq!(masked, "******** 1 ********");
+    }
+}
+
+#[test]
 fn built_in_systems_have_no_passwords() {
     for system in builtins() {
         let found = literal_passwords(&system.description().expect("it is valid"));

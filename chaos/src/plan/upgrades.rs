@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::Plan;
-use crate::fault::{FaultEffect, Upgrade};
-use crate::passwords::Passwords;
+use crate::fault::{CallFault, FaultEffect, Upgrade};
+use crate::passwords::{Passwords, Sources, passwords_in_source};
 use crate::system::Description;
 
 impl Plan {
@@ -60,11 +60,20 @@ impl Plan {
         variants.chain([description.clone()]).collect()
     }
 
-    /// The passwords that the plan and its description contain in clear text.
+    /// The passwords that the plan and its description contain in clear text, including those in forged responses.
     pub fn literal_passwords(&self) -> Passwords {
         let mut passwords = Passwords::new();
         for description in self.configurations() {
             passwords.add(&description, &|_| None);
+        }
+        for effect in self.effects() {
+            if let FaultEffect::Responses(response)
+            | FaultEffect::Call(CallFault::Respond(response)) = effect
+            {
+                let in_body = response.body.lines().flat_map(passwords_in_source);
+                let found = in_body.chain(Sources::of(&response.headers).literals);
+                found.for_each(|password| passwords.insert(&password));
+            }
         }
         passwords
     }
