@@ -263,6 +263,20 @@ fn a_caller_that_gave_up_has_an_unanswered_call() {
 }
 
 #[test]
+fn a_caller_that_half_closes_during_the_hold_has_an_answered_call() {
+    for does_callee_close in [false, true] {
+        let mut network = armed(Response, "*");
+        let hold = network.hold_response();
+        network.ends[CALLER].is_closed = true;
+        network.ends[CALLEE].is_closed = does_callee_close;
+        network.run(10);
+        network.act(hold, CallAction::Release);
+        assert_eq!(network.incoming(CALLER), OK);
+        assert_eq!(network.log(), ["POST /charge: Success at 33"]);
+    }
+}
+
+#[test]
 fn the_response_of_a_killed_callee_precedes_its_reset() {
     let mut network = armed(Response, "*");
     let hold = network.hold_response();

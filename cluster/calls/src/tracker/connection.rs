@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use super::call::{Call, End, Subject};
 use super::message::{Interruption, Message};
 use super::requests::Requests;
-use super::segment::{ACK, RST, SYN, Segment, Window};
+use super::segment::{ACK, RST, SYN, Segment, Window, distance};
 use super::stream::Stream;
 use crate::event::Direction;
 use crate::http;
@@ -46,7 +46,9 @@ struct Established {
 impl Established {
     /// Whether the caller has seen the callee's FIN, and all responses before it.
     fn is_finished(&self) -> bool {
-        self.incoming.is_finished() && !self.requests.has_pending(Direction::Response)
+        self.incoming.is_finished()
+            && !self.requests.has_pending(Direction::Response)
+            && !self.requests.has_unread()
     }
 }
 
@@ -106,6 +108,7 @@ impl Connection {
             }
             return ControlFlow::Break(());
         }
+        let is_new_ack = distance(self.window.acknowledged, segment.acknowledged) > 0;
         self.window.update(segment);
         let frontier = is_stoppable.then(|| self.outgoing.frontier());
         (self.outgoing).receive(segment, |bytes| {
@@ -128,6 +131,14 @@ impl Connection {
                 };
             }
             Caller::Accepted if segment.has(ACK) => *caller = Caller::Reading,
+            // A response was held when the FIN came, and has been released since.
+            Caller::Closing { .. } if is_new_ack && requests.has_unread() => {
+                *caller = Caller::HalfClosed;
+                requests.read(now_us, ended);
+                incoming.release(|bytes| {
+                    requests.push(now_us, Direction::Response, bytes, None, ended)
+                });
+            }
             Caller::Closing {
                 data_us: Some(data_us),
                 ..

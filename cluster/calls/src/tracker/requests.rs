@@ -25,6 +25,8 @@ pub(super) struct Requests {
     has_answered: bool,
     /// The messages that have not passed yet, by [`Direction`]. A response counts for its call only once it has passed.
     pending: [VecDeque<Pending>; 2],
+    /// The responses that have passed after the caller's FIN, and that it may never read.
+    unread: Vec<Pending>,
 }
 
 #[derive(Debug, Clone)]
@@ -48,6 +50,7 @@ impl Requests {
             setup: Some((opened_us, accepted_us)),
             has_answered: false,
             pending: Default::default(),
+            unread: Vec::new(),
         }
     }
 
@@ -161,7 +164,7 @@ impl Requests {
         })
     }
 
-    /// Lets the oldest pending message of a direction pass. A response counts only if `is_read` by the caller.
+    /// Lets the oldest pending message of a direction pass. Unless it `is_read`, a response waits for [`Requests::read`].
     pub fn pass(
         &mut self,
         now_us: u64,
@@ -171,8 +174,22 @@ impl Requests {
     ) {
         if let Some(message) = self.pending[direction as usize].pop_front()
             && direction == Direction::Response
-            && is_read
         {
+            if is_read {
+                self.apply(now_us, message, ended);
+            } else {
+                self.unread.push(message);
+            }
+        }
+    }
+
+    pub fn has_unread(&self) -> bool {
+        !self.unread.is_empty()
+    }
+
+    /// Counts the responses that have passed unread.
+    pub fn read(&mut self, now_us: u64, ended: &mut Vec<Call>) {
+        for message in std::mem::take(&mut self.unread) {
             self.apply(now_us, message, ended);
         }
     }
@@ -268,7 +285,7 @@ impl Requests {
     pub fn lose_position(&mut self) {
         self.conversation.give_up();
         self.waiting.clear();
-        self.pending = Default::default();
+        (self.pending, self.unread) = Default::default();
     }
 }
 
