@@ -100,11 +100,13 @@ fn a_charge_is_repeated_only_if_it_was_executed() {
     );
     assert_eq!(result["faults"][0]["call"]["caller"], "s1");
     let unseen = [
-        "{when: {request: CHARGE}, times: 2, lose: call()}",
+        "{when: {request: {to: payments, name: 'POST /?'}}, times: 2, lose: call()}",
         "{when: {request: CHARGE, from: 500ms}, for: 700ms, silence: call()}",
         "{at: 2s, for: 700ms, respond: {to: payments, status: 429}}",
     ];
-    run(&workdir, &unseen, &[], 0);
+    let result = run(&workdir, &unseen, &[], 0);
+    let lost = "the request `POST /?` from app to payments was lost";
+    assert!(effects(&result).contains(&lost), "{result}");
     let executed = "{when: {request: CHARGE}, respond: {call: call(), status: 504, execute: true}}";
     run(&workdir, &[executed], &[], 1);
 }
@@ -145,6 +147,23 @@ fn a_call_that_is_never_made_is_inconclusive() {
             "{problem}"
         );
     }
+}
+
+#[apply(costly!)]
+fn the_calls_of_a_check_and_a_probe_inside_a_node_are_spared() {
+    let workdir = shop(true);
+    let check = "'python3 {here}/shop.py check'";
+    let description = std::fs::read_to_string(workdir.path().join("shop.yaml")).expect("a file");
+    let description = description
+        .replacen("{tcp: 8080}", &format!("{{run: {check}}}"), 1)
+        .replace("retry: false", "in: s1, during: true, violates: 1");
+    workdir.write_file("shop.yaml", &description);
+    let faults = [
+        "{at: 0s, for: 3s, respond: {to: payments, name: 'GET /duplicates'}}",
+        "{at: 1s, kill: s1, restart_after: 100ms}",
+    ];
+    let result = run(&workdir, &faults, &[], 4);
+    assert!(result["faults"][0]["problem"].is_string(), "{result}");
 }
 
 #[apply(costly!)]

@@ -1,6 +1,9 @@
 //! The mark by which the observer of calls tells whose process has opened a connection.
 
 use std::fmt;
+use std::os::fd::OwnedFd;
+
+use paxosctl_hosts::Program;
 
 /// The environment variable that holds the mark. All processes of a command inherit it.
 pub(crate) const CALLER_ENV: &str = "PAXOSCTL_CALLER";
@@ -10,7 +13,7 @@ const LOAD: &str = "load";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caller {
-    /// A command that is no load.
+    /// A command that is no load, or a probe inside a node.
     Check,
     /// A load command inside a node.
     Load,
@@ -30,6 +33,17 @@ impl Caller {
             LOAD => Some(Caller::Load),
             id => id.parse().ok().map(Caller::Write),
         }
+    }
+}
+
+/// Gives the mark [`Caller::Check`] to the program that `build` makes from a stdout and a stderr.
+pub(crate) fn as_check(
+    build: impl FnOnce(OwnedFd, OwnedFd) -> Program,
+) -> impl FnOnce(OwnedFd, OwnedFd) -> Program {
+    |stdout, stderr| {
+        let mut program = build(stdout, stderr);
+        program.env.push((CALLER_ENV.into(), CHECK.into()));
+        program
     }
 }
 

@@ -105,7 +105,7 @@ fn of_attempt(log: &CallLog, (from_us, to_us): (u64, u64), instances: u64) -> Op
         .iter()
         .filter(|(kind, _)| may_reset(kind) && !is_routine(&kind.name));
     let resets = writes.filter_map(|(write, batch)| {
-        // The probes have the same origin, and run in other hosts.
+        // The probes have the same origin, and most run in other hosts.
         let mut others = (calls.iter())
             .filter(|(other, _)| other.caller == write.caller && other.name != write.name);
         let is_last = (others.clone()).all(|(_, other)| other.last_end_us <= batch.last_end_us);

@@ -50,7 +50,7 @@ pub enum CallOrigin {
     Client,
     /// A check, or any other command that is no load.
     Check,
-    /// A server or a sidecar, and whatever runs inside it but a load.
+    /// A server or a sidecar, and whatever runs inside it but a command or a probe.
     Node,
 }
 

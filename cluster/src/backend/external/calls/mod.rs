@@ -5,6 +5,7 @@
 mod batches;
 mod interception;
 mod kinds;
+mod marked;
 mod owners;
 mod recorder;
 mod writes;
@@ -25,6 +26,7 @@ use paxosctl_hosts::{HostError, Network};
 
 use super::node_map::{NodeMap, OBSERVER, OPERATOR, PROBER, READER, host_names};
 use crate::sync_util::lock;
+pub use marked::MarkedCommands;
 pub use recorder::LoadTotals;
 use recorder::{Observer, Recorder};
 use writes::WriteDoubt;
@@ -58,7 +60,7 @@ impl Calls {
             let wakeup = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK)
                 .map_err(|error| HostError::Other(format!("cannot observe calls: {error}")))?;
             let observer = Observer {
-                recorder: Arc::new(Mutex::new(Recorder::new(&map.probe, seed))),
+                recorder: Arc::new(Mutex::new(Recorder::new(map, seed))),
                 wakeup: Arc::new(wakeup),
             };
             calls.recorder = Some(Arc::clone(&observer.recorder));

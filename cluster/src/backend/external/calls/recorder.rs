@@ -1,6 +1,6 @@
 //! Turns the switch's segments into a log of calls. Its times are microseconds of the monotonic clock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -12,8 +12,10 @@ use paxosctl_hosts::internal::{Effects, SegmentObserver, TcpSegment};
 
 use super::batches::Batches;
 use super::kinds::{Callee, Kinds, Route};
+use super::marked::MarkedCommands;
 use super::owners::find_caller;
 use super::writes::WriteCalls;
+use crate::backend::external::node_map::NodeMap;
 use crate::clients::caller::Caller;
 use crate::clock::monotonic;
 use crate::sync_util::lock;
@@ -46,7 +48,7 @@ pub(super) struct ConnectionTag {
     pub route: Route,
     /// The id of the write whose command has opened it.
     write: Option<u64>,
-    /// Whether a check or the probe has opened it. No fault hits its calls.
+    /// Whether a check or a probe has opened it. No fault hits its calls.
     is_spared: bool,
 }
 
@@ -71,6 +73,7 @@ pub(super) struct Recorder {
     hosts: Vec<String>,
     /// The origins other than [`CallOrigin::Node`], by host, each with the PID of the host's init if marked processes are looked up.
     pub origins: BTreeMap<String, (CallOrigin, Option<u32>)>,
+    marked_commands: MarkedCommands,
     /// The writes in progress, by host and id.
     writes: BTreeMap<(usize, u64), WriteCalls>,
     pub interceptor: Interceptor<ConnectionTag>,
@@ -83,11 +86,12 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    pub fn new(probe: &str, seed: u64) -> Recorder {
+    pub fn new(map: &NodeMap, seed: u64) -> Recorder {
         Recorder {
-            probe: probe.to_owned(),
+            probe: map.probe.clone(),
             hosts: Vec::new(),
             origins: BTreeMap::new(),
+            marked_commands: map.marked_commands.clone(),
             writes: BTreeMap::new(),
             interceptor: Interceptor::new(seed),
             kinds: Kinds::default(),
@@ -103,7 +107,12 @@ impl Recorder {
             let origin = self.origins.get(&self.hosts[caller]).copied();
             let (mut origin, init_pid) = origin.unwrap_or((CallOrigin::Node, None));
             let mut write = None;
-            match init_pid.and_then(|pid| find_caller(pid, segment.from.port(), segment.to)) {
+            let mut init_pids = BTreeSet::from_iter(init_pid);
+            if origin == CallOrigin::Node {
+                init_pids.extend(self.marked_commands.init_pids(&self.hosts[caller]));
+            }
+            let find = |pid| find_caller(pid, segment.from.port(), segment.to);
+            match init_pids.into_iter().find_map(find) {
                 Some(Caller::Check) => origin = CallOrigin::Check,
                 Some(Caller::Load) => origin = CallOrigin::Load,
                 Some(Caller::Write(id)) => {

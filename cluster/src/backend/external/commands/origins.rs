@@ -18,6 +18,7 @@ impl Commands {
     pub(super) fn update_origin(&mut self, entry: usize, is_starting: bool, nodes: &Nodes) {
         let name = &self.entries[entry].place.host;
         let Some(host) = self.hosts.iter_mut().find(|host| host.name == *name) else {
+            // The background processes of a load outlive its command, so the search stays on.
             if is_starting && makes_load(self.entries[entry].role()) {
                 let init_pid = nodes
                     .all()

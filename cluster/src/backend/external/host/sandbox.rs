@@ -15,8 +15,10 @@ use nix::unistd::Pid;
 use paxosctl_engine::under_test::ExitStatus;
 use paxosctl_hosts::{Disk, Host, HostError, Network, Program, RootFs};
 
+use crate::backend::external::calls::MarkedCommands;
 use crate::backend::external::error::StartError;
 use crate::backend::external::node_map::{CreationLog, NodeMap, assertion_files};
+use crate::clients::caller::CALLER_ENV;
 use crate::private_fs;
 use crate::process::file_limit;
 
@@ -26,6 +28,7 @@ pub const SMALL_CLUSTER: u16 = 9;
 /// A node's host, initially without programs.
 #[derive(Debug)]
 pub struct Sandbox {
+    name: String,
     pub host: Host,
     pub address: std::net::Ipv4Addr,
     pub creations: CreationLog,
@@ -33,6 +36,7 @@ pub struct Sandbox {
     state: FaultState,
     /// The running commands, each with its handle.
     commands: BTreeMap<Pid, Weak<()>>,
+    marked_commands: MarkedCommands,
 }
 
 /// A program other than a server. Dropping the handle before its exit kills it, with all its processes.
@@ -91,12 +95,13 @@ impl Sandbox {
             host.add_address(address)?;
         }
         Ok(Sandbox {
+            name: node.to_owned(),
             host,
             address: spec.address,
             creations: map.creations.clone(),
             exits: BTreeMap::new(),
             commands: BTreeMap::new(),
-
+            marked_commands: map.marked_commands.clone(),
             state: FaultState::Unaffected,
         })
     }
@@ -107,7 +112,11 @@ impl Sandbox {
         program: Program,
         run: impl FnOnce(&mut Host, Program) -> Result<Pid, HostError>,
     ) -> Result<CommandHandle, HostError> {
-        let (pid, owner) = (self.spawn(|host| run(host, program))?, Arc::new(()));
+        let owner = Arc::new(());
+        if program.env.iter().any(|(name, _)| name == CALLER_ENV) {
+            (self.marked_commands).add(&self.name, self.host.init_pid(), &owner);
+        }
+        let pid = self.spawn(|host| run(host, program))?;
         self.commands.insert(pid, Arc::downgrade(&owner));
         Ok(CommandHandle { pid, _owner: owner })
     }

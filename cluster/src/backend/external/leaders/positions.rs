@@ -61,7 +61,7 @@ impl PositionRound {
         {
             let (server, map) = nodes.with_map(query.index);
             let Some(exec) = &mut query.exec else {
-                query.exec = server.exec(&self.command, map, POSITION_TIMEOUT).ok();
+                query.exec = server.probe(&self.command, map, POSITION_TIMEOUT).ok();
                 continue;
             };
             if let Some(done) = exec.try_wait(&mut server.sandbox) {

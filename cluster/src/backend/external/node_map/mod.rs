@@ -152,6 +152,7 @@ pub struct NodeMap {
     pub(super) images: Images,
     pub(super) bundled: Option<BundledDir>,
     pub(super) creations: CreationLog,
+    pub(super) marked_commands: super::calls::MarkedCommands,
     pub(super) pointer_evidence: PointerEvidence,
     pub(super) assertion_outputs: Outputs,
 }
@@ -252,6 +253,7 @@ impl NodeMap {
             own_servers: plan.cluster.own_servers.clone(),
             images: Images::new(),
             creations: Default::default(),
+            marked_commands: Default::default(),
             pointer_evidence: Default::default(),
             assertion_outputs: Default::default(),
             bundled: BundledDir::new(plan, description, dir),

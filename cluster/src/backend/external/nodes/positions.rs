@@ -43,7 +43,7 @@ impl PositionPoller {
                 && server.is_up(None)
                 && !server.sandbox.is_paused()
                 && let Some(command) = nodes.map.position_probe(&server.name)
-                && let Ok(exec) = server.exec(&command, &nodes.map, POSITION_INTERVAL)
+                && let Ok(exec) = server.probe(&command, &nodes.map, POSITION_INTERVAL)
             {
                 self.execs.insert(index, (server.restarts, exec));
             }

@@ -12,6 +12,7 @@ use super::error::StartError;
 use super::host::{Exec, Sandbox};
 use super::node_map::OPERATOR;
 use super::nodes::Nodes;
+use crate::clients::caller::as_check;
 use crate::private_fs;
 
 #[derive(Debug, Default)]
@@ -249,7 +250,7 @@ fn spawn_digest(name: &str, nodes: &mut Nodes) -> Result<RunningCommand, StartEr
     let command = &probe
         .ok_or_else(|| StartError::Description("there is no digest".into()))?
         .run;
-    let program = server.program(command, command.in_image(), map)?;
+    let program = as_check(server.program(command, command.in_image(), map)?);
     let mut exec = Exec::start_with_own_stderr(
         &mut server.sandbox,
         ACTION_TIMEOUT,

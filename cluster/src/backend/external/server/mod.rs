@@ -38,6 +38,7 @@ use super::host::{Exec, Sandbox};
 use super::node_map::{NodeMap, ProcessShare, assertion_files, secret_files};
 use super::simulation;
 use crate::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
+use crate::clients::caller::as_check;
 use crate::clock::monotonic;
 use crate::private_fs;
 use children::ChildEvidence;
@@ -282,6 +283,18 @@ impl Server {
             is_of_image,
             program,
         )?)
+    }
+
+    /// Like [`Server::exec`], for a command that only observes the server. No fault hits its calls.
+    pub fn probe(
+        &mut self,
+        command: &Command,
+        map: &NodeMap,
+        timeout: Duration,
+    ) -> Result<Exec, StartError> {
+        let program = as_check(self.program(command, command.in_image(), map)?);
+        let is_of_image = command.in_image().is_some();
+        Exec::start(&mut self.sandbox, timeout, is_of_image, program).map_err(StartError::from)
     }
 
     /// Builds the program for a command. `of_image` is its argument list if it runs in the image.

@@ -180,7 +180,7 @@ impl Prober {
                 },
                 ReadinessProbe::Run(command) => {
                     let timeout = server.spec.options.health.timeout.unwrap_or_default();
-                    let exec = server.exec(command, map, timeout.max(COMMAND_TIMEOUT));
+                    let exec = server.probe(command, map, timeout.max(COMMAND_TIMEOUT));
                     self.lacks_program = matches!(&exec, Err(StartError::Refused(error)) if error.is_program_missing_in_image());
                     let exec = exec.map_err(|error| error.to_string())?;
                     self.pending = Some(PendingProbe::Command(exec));

@@ -12,6 +12,7 @@ use crate::backend::external::calls::{CallAction, HoldId, Matcher, Stage};
 use crate::backend::external::faults::{call_filter, forged_response};
 use crate::backend::external::journal::Journal;
 use crate::backend::external::nodes::Nodes;
+use crate::redact::mask;
 
 #[derive(Debug, Default)]
 pub struct CallTriggers {
@@ -89,13 +90,16 @@ impl CallTriggers {
                 continue;
             };
             let layout = &nodes.map().layout;
+            // The run may not have learned yet which segments vary, but the trigger's `?` says so.
+            let template = armed.matcher.filter.name.as_deref();
+            let template = template.filter(|name| !name.contains('*'));
             let call = HeldCall {
                 stage: armed.stage,
                 from: layout.party_of(&held.caller).to_owned(),
                 to: layout.party_of(&held.callee).to_owned(),
                 caller: held.caller,
                 callee: held.callee,
-                name: held.name,
+                name: template.map_or(held.name, mask),
             };
             let text = format!("trigger: {}", message(&call.to_string()));
             journal.push(Observation::Logged(text));
