@@ -11,7 +11,6 @@ use crate::redact::mask;
 
 /// Further kinds lose their port, name and code.
 const MAX_KINDS: usize = 10_000;
-const OTHER: &str = "(other)";
 
 /// What all calls of a connection share. Hosts are given by their numbers in the switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +35,7 @@ impl Callee {
         match self {
             Callee::Host(host) => hosts[host].clone(),
             Callee::Address(address) => address.to_string(),
-            Callee::Other => OTHER.to_owned(),
+            Callee::Other => CallKind::OTHER.to_owned(),
         }
     }
 }
@@ -87,7 +86,7 @@ impl Kinds {
             Label::Connect => format!("connect :{port}"),
             Label::Login => format!("login :{port}"),
             Label::Turn => format!("turn :{port}"),
-            Label::Other => OTHER.to_owned(),
+            Label::Other => CallKind::OTHER.to_owned(),
         }
     }
 
