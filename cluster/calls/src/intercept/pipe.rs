@@ -103,7 +103,9 @@ impl Pipe {
         }
         let (at, length) = (self.offset(segment.sequence), segment.payload.len() as i64);
         // An old sequence number marks a keepalive or a window probe.
-        if length > 0 || segment.has(FIN) || at < self.received() {
+        let is_probe = length == 0 && at < self.received();
+        // Data after the FIN are the relay's own retransmission.
+        if (length > 0 && !self.has_fin) || segment.has(FIN) || is_probe {
             self.advertised = None;
         }
         if at < 0 && self.acknowledged() < 0 {
@@ -296,6 +298,9 @@ impl Pipe {
         };
         let bytes = self.free_bytes().min(self.window.bytes as usize);
         let fields = (self.sequence(acknowledged), self.window_field(bytes));
-        (fields, self.advertised.replace(fields) != Some(fields))
+        // A sender whose FIN is acknowledged may have dropped the connection, and would answer a window update with a reset.
+        let is_known = (self.advertised.replace(fields))
+            .is_some_and(|last| last == fields || (self.has_fin && last.0 == fields.0));
+        (fields, !is_known)
     }
 }

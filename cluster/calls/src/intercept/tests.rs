@@ -270,8 +270,11 @@ fn a_caller_that_half_closes_during_the_hold_has_an_answered_call() {
         network.ends[CALLER].is_closed = true;
         network.ends[CALLEE].is_closed = does_callee_close;
         network.run(10);
+        // After both FINs, the callee no longer knows the connection.
+        network.ends[CALLEE].is_reset = does_callee_close;
         network.act(hold, CallAction::Release);
         assert_eq!(network.incoming(CALLER), OK);
+        assert!(!network.ends[CALLER].is_reset);
         assert_eq!(network.log(), ["POST /charge: Success at 33"]);
     }
 }
