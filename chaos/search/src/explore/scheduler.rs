@@ -45,8 +45,9 @@ const LATE_RESERVE: u32 = 8;
 const RUNS_BEFORE_UNCLAIMED: u32 = 8;
 /// After a first turn each, the outages between roles get one in this many runs: with load commands, and with clients.
 const OUTAGES_ONE_IN: [usize; 2] = [3, 10];
-/// The opening ends within one part in this many of the time. It has one outage after this many sweeps.
-const OPENING_ONE_IN: u32 = 2;
+/// The opening leaves this time to the calibration and the other strategies, but at least a quarter and at most half of the search.
+const TIME_AFTER_OPENING: Duration = Duration::from_secs(80);
+/// The opening has one outage after this many sweeps.
 const SWEEPS_PER_OUTAGE: usize = 2;
 /// After the opening, the sweeps of calls get one in this many runs: while pairs are due, and afterwards.
 const CALLS_ONE_IN: [usize; 2] = [2, 6];
@@ -305,7 +306,8 @@ impl Scheduler {
     /// The next run of the opening: a sweep of the due pairs of calls, or the first turn of an outage between roles.
     fn opening(&mut self, explorer: &Explorer, elapsed: Duration, admits: Admits) -> Option<Trial> {
         let is_first = self.opening_sweeps == 0;
-        let left = (self.limit / OPENING_ONE_IN).saturating_sub(elapsed);
+        let reserve = TIME_AFTER_OPENING.clamp(self.limit / 4, self.limit / 2);
+        let left = (self.limit - reserve).saturating_sub(elapsed);
         if !explorer.corpus.has_calls() || (left.is_zero() && !is_first) {
             return None;
         }
