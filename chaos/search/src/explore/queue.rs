@@ -15,7 +15,7 @@ pub(super) enum Rank {
     Postponed,
     /// Before the search, because a pass needs it.
     Required,
-    /// Before the search, but after the calibration: a long repetition, or the trial of a single server.
+    /// Before the search, but after the calibration: a long repetition, or the trial of a single server or of unclaimed error responses.
     Deferred,
     /// Near the end. A server that always reports progress too early would otherwise end `--fail-fast` before any fault could show a bug.
     Late,

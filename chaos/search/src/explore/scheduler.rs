@@ -21,6 +21,7 @@ use super::summary::Ending;
 use super::trial::{Purpose, Trial};
 use super::{Explorer, Source};
 use paxosctl_engine::fault::power_off::POWER_OFF;
+use paxosctl_engine::fault::respond::RESPOND;
 
 /// Calibration gets one part in this many of the job time.
 const CALIBRATION_ONE_IN: u32 = 5;
@@ -319,7 +320,8 @@ impl Scheduler {
         let limits = Limits::default();
         let is_due = is_first || explorer.has_due_calls();
         let sweep = is_due.then(|| explorer.call_sweep(name.clone(), &limits));
-        let sweep = sweep.flatten().filter(fits);
+        // Without a first sweep, the claims on calls stay undecided.
+        let sweep = sweep.flatten().filter(|trial| is_first || fits(trial));
         let outage = (self.outage_turns..STRATEGIES.len())
             .find_map(|turn| Some((turn, explorer.outage(name.clone(), turn, &limits)?)));
         let trial = if let Some((turn, outage)) = outage
@@ -346,9 +348,11 @@ impl Scheduler {
         explorer
             .queue
             .add(Rank::Optional, explorer.longer_failover_trial());
-        explorer
-            .queue
-            .add(Rank::Unclaimed, explorer.unclaimed_trials());
+        let mut unclaimed = explorer.unclaimed_trials();
+        // Few descriptions claim error responses, but most applications meet them.
+        let errors = unclaimed.extract_if(.., |trial| trial.purpose == Purpose::Alone(&RESPOND));
+        explorer.queue.add(Rank::Deferred, errors);
+        explorer.queue.add(Rank::Unclaimed, unclaimed);
         let inherited = explorer.inherited_trials();
         explorer.queue.add(Rank::Deferred, inherited);
         let mut trials = explorer.single_trials();

@@ -168,11 +168,11 @@ impl Ledger {
         });
     }
 
-    /// The known calls with their pairs. As with other events, the call of a single run counts only once a fault has met it.
-    pub(super) fn call_coverage(&self) -> Vec<CallCoverage> {
-        let known = self.calls().filter(|(_, entry)| {
-            !entry.disruptions.is_empty() && (entry.runs > 1 || entry.firings() > 0)
-        });
+    /// The known calls with their pairs. Unlike other events, the call of a single run counts, since only a recovery may make it.
+    pub(in crate::explore) fn call_coverage(&self) -> Vec<CallCoverage> {
+        let known = self
+            .calls()
+            .filter(|(_, entry)| !entry.disruptions.is_empty());
         let coverage = known.map(|(call, entry)| CallCoverage {
             from: call.from.clone(),
             to: call.to.clone(),
@@ -274,7 +274,7 @@ impl Explorer {
     }
 
     /// Says so if a claim found no call to apply to.
-    pub(super) fn note_missing_calls(&mut self) {
+    pub(in crate::explore) fn note_missing_calls(&mut self) {
         if self.report.activity.runs == 0 {
             return;
         }
@@ -284,6 +284,10 @@ impl Explorer {
         let lacks_calls = (CALL_KINDS.into_iter()).any(|kind| *kind != RESPOND && is_missing(kind));
         if is_missing(&RESPOND) {
             self.report.add_note("`respond` is claimed, but was not tested: no server was seen to make a plain HTTP call".to_owned());
+        }
+        let respond = self.report.kinds.get(RESPOND.name);
+        if respond.is_some_and(|own| own.status == KindStatus::Unclaimed && own.injected == 0) {
+            self.report.add_note("no HTTP call was answered with an error: allow more time with --for, or add `respond` to `survives`".to_owned());
         }
         if self.profile.subject.base.observes_calls() && lacks_calls {
             self.report.add_note("no fault was aimed at a call: the servers and the load commands were not seen to make any over TCP".to_owned());

@@ -229,6 +229,28 @@ fn an_unclaimed_kind_is_tried_once_and_alone() {
 }
 
 #[test]
+fn a_search_that_ends_after_its_baseline_lists_the_calls_and_notes_the_untried_errors() {
+    let mut explorer = application("[process, network]");
+    let trial = explorer.baseline();
+    let plan = plan_of(&explorer, &trial);
+    explorer.learn(&trial, vocabulary(&STEADY, &trial, &plan, &run(&plan)));
+    explorer.report.activity.runs = 1;
+    explorer.note_missing_calls();
+    assert_eq!(
+        explorer.corpus.ledger.call_coverage().len(),
+        4,
+        "all but the check's"
+    );
+    assert!(
+        explorer
+            .report
+            .notes
+            .concat()
+            .contains("no HTTP call was answered")
+    );
+}
+
+#[test]
 fn a_claim_of_respond_without_http_calls_of_servers_is_only_a_note() {
     let mut explorer = application("[process, respond]");
     let runs = search(&mut explorer, &[STEADY[1], STEADY[3]]);
