@@ -113,14 +113,11 @@ pub(super) fn why_ineffective(
         let (from, to) = generation_range(injection);
         return (impact.hits(injection.fault, from, to) == 0).then(|| {
             let hint = missed_calls::hint(base, injection);
-            match base
-                .fault_of(injection)
-                .is_some_and(|fault| fault.spec.is_partial())
-            {
-                true => {
-                    format!("its `probability` chose no plain HTTP call, or none matched{hint}")
-                }
-                false => format!("it matched no plain HTTP call while it lasted{hint}"),
+            let fault = base.fault_of(injection);
+            if fault.is_some_and(|fault| fault.spec.is_partial()) {
+                format!("its `probability` chose no plain HTTP call, or none matched{hint}")
+            } else {
+                format!("it matched no plain HTTP call while it lasted{hint}")
             }
         });
     }

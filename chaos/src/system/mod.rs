@@ -159,6 +159,11 @@ impl System {
         self.description().is_some_and(Description::lacks_traffic)
     }
 
+    /// Whether the description has `spare: majority`.
+    pub fn spares_majority(&self) -> bool {
+        (self.description()).is_some_and(|known| known.survives.spare_majority)
+    }
+
     /// The description of an external system.
     pub fn description(&self) -> Option<&Description> {
         match self {

@@ -205,8 +205,7 @@ impl Subject {
     }
 
     pub(super) fn spares_majority(&self) -> bool {
-        let description = self.base.system.description();
-        description.is_some_and(|known| known.survives.spare_majority)
+        self.base.system.spares_majority()
     }
 
     /// Targets within each role, if the servers have roles or shards. Groups with a `spared` server are left out.

@@ -351,11 +351,7 @@ pub fn observe(
         }
     }
     let leaders = vocabulary.add_history(&nodes.with_file_name("history.jsonl"), plan);
-    if !plan
-        .system
-        .description()
-        .is_some_and(|known| known.survives.spare_majority)
-    {
+    if !plan.system.spares_majority() {
         vocabulary.add_at(
             Event::LeaderChange,
             &Vec::from_iter(leaders.iter().skip(1).map(|(at_us, _)| *at_us)),

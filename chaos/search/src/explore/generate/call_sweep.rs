@@ -138,12 +138,12 @@ impl Sweep {
         };
         let begin = now + stimulus.span(restart).max(stimulus.delay.min(ARMING));
         self.now = begin + absence * share + SPACING + misses * MISS_SPACING;
-        if spec.batch == Batch::Series && pair.history.misses > 0 {
-            return self
-                .now
-                .max(begin + SLOW_SERIES_LENGTH.min(profile.sweep_limit()));
-        }
-        self.now.max(begin + absence)
+        let length = if spec.batch == Batch::Series && pair.history.misses > 0 {
+            SLOW_SERIES_LENGTH.min(profile.sweep_limit())
+        } else {
+            absence
+        };
+        self.now.max(begin + length)
     }
 }
 

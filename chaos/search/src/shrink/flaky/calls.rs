@@ -6,7 +6,6 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::claim::spares_majority;
 use super::repeat::{LEAD_IN, TAIL, is_repeatable, with_traffic_until};
 use super::rewrite::{MARGIN, round_up, with_faults};
 use super::trace::{Firing, Trace};
@@ -129,7 +128,7 @@ impl Evidence<'_> {
             Trigger::from(event)
         };
         let victim_trigger = match fault.awaited_call() {
-            Some(own) if spares_majority(self.plan) => Some(trigger(CallPattern {
+            Some(own) if self.plan.system.spares_majority() => Some(trigger(CallPattern {
                 name: pattern.name.clone(),
                 ..own.pattern.clone()
             })),

@@ -235,14 +235,10 @@ fn faulty_servers(
     sides.min_by_key(Vec::len).unwrap_or_default()
 }
 
-pub(super) fn spares_majority(plan: &Plan) -> bool {
-    (plan.system.description()).is_some_and(|known| known.survives.spare_majority)
-}
-
 /// The server to which a held or silent call counts under `spare: majority`: the caller if that may fail, or else the callee.
 fn call_victim(plan: &Plan, fault: &Fault, firing: &Firing) -> Option<String> {
     let is_lasting = matches!(fault.spec.effect(), FaultEffect::Call(fate) if fate.is_lasting());
-    if !is_lasting || !spares_majority(plan) {
+    if !is_lasting || !plan.system.spares_majority() {
         return None;
     }
     let (call, layout) = (firing.call.as_ref()?, plan.layout());

@@ -1,6 +1,5 @@
 //! Variants of a minimized plan for a regression test: one that survives edits of the program, and those that may fail more often.
 
-use super::claim::spares_majority;
 use super::repeat::{is_repeatable, recovery_gap, repeated, with_traffic_until};
 use super::rewrite::as_happened;
 use super::trace::Trace;
@@ -144,7 +143,7 @@ fn may_change_victim(plan: &Plan) -> bool {
             }
         })
     };
-    spares_majority(plan) && plan.faults.iter().any(has_open_victim)
+    plan.system.spares_majority() && plan.faults.iter().any(has_open_victim)
 }
 
 fn may_be_harsher(plan: &Plan, trace: &Trace) -> bool {

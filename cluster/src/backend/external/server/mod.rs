@@ -276,13 +276,7 @@ impl Server {
         timeout: Duration,
     ) -> Result<Exec, StartError> {
         let program = self.program(command, command.in_image(), map)?;
-        let is_of_image = command.in_image().is_some();
-        Ok(Exec::start(
-            &mut self.sandbox,
-            timeout,
-            is_of_image,
-            program,
-        )?)
+        self.start_exec(command, timeout, program)
     }
 
     /// Like [`Server::exec`], for a command that only observes the server. No fault hits its calls.
@@ -293,6 +287,15 @@ impl Server {
         timeout: Duration,
     ) -> Result<Exec, StartError> {
         let program = as_check(self.program(command, command.in_image(), map)?);
+        self.start_exec(command, timeout, program)
+    }
+
+    fn start_exec(
+        &mut self,
+        command: &Command,
+        timeout: Duration,
+        program: impl FnOnce(OwnedFd, OwnedFd) -> Program,
+    ) -> Result<Exec, StartError> {
         let is_of_image = command.in_image().is_some();
         Exec::start(&mut self.sandbox, timeout, is_of_image, program).map_err(StartError::from)
     }
