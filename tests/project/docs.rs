@@ -1,7 +1,9 @@
-//! Checks README.md and docs/: every command parses, the quick commands run, every example plan is valid, every relative
-//! link resolves, and the CI files work.
+//! Checks README.md and docs/: every command parses, the quick commands run, every example is valid, every relative
+//! link resolves, the reference is complete, and the CI files work.
 
 mod ci_files;
+mod cli_reference;
+mod reference;
 mod tutorial;
 
 use std::fs;
@@ -9,7 +11,6 @@ use std::path::{Path, PathBuf};
 
 use clap::CommandFactory;
 use paxosctl::internal::Cli;
-use paxosctl_engine::workload::{Model, ModelExt};
 
 use crate::harness::{Kind, Need, Test, Tests, require};
 use crate::support::{Workdir, assert_no_processes, wait_for_exit};
@@ -57,28 +58,50 @@ const NOT_RUN: &[&str] = &[
     "image pull",
 ];
 
-/// The pages whose commands make a costly test.
+/// The names of the pages, at any level of the manual, whose commands make a costly test.
 const COSTLY_PAGES: [&str; 4] = ["chat", "clusters", "reports", "simulation"];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
+/// The text of a file, by its absolute path or its path in the repository.
+fn read(path: impl AsRef<Path>) -> String {
+    let path = root().join(path);
+    fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+fn files_below(dir: &Path, extension: &str) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(dir).expect("a directory") {
+        let path = entry.expect("an entry").path();
+        if path.is_dir() {
+            files.extend(files_below(&path, extension));
+        } else if path.extension().is_some_and(|own| own == extension) {
+            files.push(path);
+        }
+    }
+    files
+}
+
 /// README.md and every page below docs/.
 fn pages() -> Vec<PathBuf> {
-    let folders = ["docs", "docs/design", "docs/found"].into_iter();
-    let docs = folders.flat_map(|folder| fs::read_dir(root().join(folder)).expect(folder));
-    let mut pages: Vec<PathBuf> = docs.map(|entry| entry.expect("an entry").path()).collect();
-    pages.retain(|path| path.extension().is_some_and(|extension| extension == "md"));
+    let mut pages = files_below(&root().join("docs"), "md");
     pages.push(root().join("README.md"));
     pages.sort();
     assert!(pages.len() > 5, "{pages:?}");
     pages
 }
 
+/// Whether a page only tells readers with an old link where its subject has moved.
+fn is_pointer(page: &Path) -> bool {
+    const MAX_WORDS: usize = 70;
+    read(page).split_whitespace().count() <= MAX_WORDS
+}
+
 /// The paxosctl commands in the shell blocks of a page, without their comments.
 fn commands(page: &Path) -> Vec<String> {
-    let text = fs::read_to_string(page).expect("a page");
+    let text = read(page);
     let mut commands = Vec::new();
     let mut in_shell = false;
     for line in text.lines() {
@@ -128,8 +151,13 @@ inventory::submit!(Tests(|| {
         .into_iter()
         .filter(|page| !quick_commands(page).is_empty());
     let tests = runnable.map(|page| {
-        let name = page.file_stem().expect("a name").to_string_lossy();
-        let is_costly = COSTLY_PAGES.contains(&&*name);
+        let stem = page.file_stem().expect("a name").to_string_lossy();
+        let is_costly = COSTLY_PAGES.contains(&&*stem);
+        let folder = page.parent().expect("a folder");
+        let name = match folder.strip_prefix(root().join("docs")) {
+            Ok(level) if level != Path::new("") => format!("{}_{stem}", level.display()),
+            _ => stem.into_owned(),
+        };
         let name = format!("commands_of_{name}_work");
         Test::new(module_path!(), &name, Kind::Slow, move || {
             run_commands(&page)
@@ -176,68 +204,65 @@ fn run_commands(page: &Path) {
 }
 
 /// The fenced code blocks of this language in a page.
-fn blocks(page: &str, language: &str) -> Vec<String> {
-    let text = fs::read_to_string(root().join(page)).expect("a page");
+fn blocks(page: impl AsRef<Path>, language: &str) -> Vec<String> {
+    let text = read(page);
     let begin = format!("```{language}\n");
     let blocks = text.split(&begin).skip(1);
     let blocks = blocks.map(|rest| rest.split("```").next().unwrap_or_default().to_owned());
     blocks.collect()
 }
 
-#[apply(fast!)]
-fn your_system_descriptions_and_plans_are_valid() {
-    let workdir = Workdir::new();
-    let mut count = 0;
-    for block in blocks("docs/your-system.md", "yaml") {
-        let is_plan = block.contains("\nsystem: ");
-        // A plan refers to the description that precedes it on the page.
-        let name = if is_plan { "plan.yaml" } else { "kv.yaml" };
-        workdir.write_file(name, &block);
-        let checked = match is_plan {
-            true => workdir.run(&["validate", name]),
-            false => workdir.run(&["system", "check", name]),
-        };
-        checked.expect_code(0);
-        count += 1;
-    }
-    assert!(count >= 3, "{count} blocks");
+/// The value of a top-level key in a YAML block, if it is on the key's line.
+fn value_of<'a>(block: &'a str, key: &str) -> Option<&'a str> {
+    let mut lines = block.lines();
+    let value = lines.find_map(|line| line.strip_prefix(key)?.strip_prefix(':'))?;
+    value.split(" #").next().map(str::trim)
 }
 
+/// Validates each YAML block that is a whole file, which a block shows by its `version`. The description file that a plan names is the
+/// one before it on the page. A block is left out if it needs other files of the reader's.
 #[apply(fast!)]
-fn image_descriptions_are_valid() {
-    let workdir = Workdir::new();
-    let all = blocks("docs/images.md", "yaml");
-    assert!(!all.is_empty());
-    for block in all {
-        workdir.write_file("kv.yaml", &block);
-        workdir.run(&["system", "check", "kv.yaml"]).expect_code(0);
-    }
-}
-
-/// Plans that name a system description of the reader's own are covered by the tests above.
-#[apply(fast!)]
-fn example_plans_are_valid() {
-    let workdir = Workdir::new();
-    let mut count = 0;
+fn example_plans_and_descriptions_are_valid() {
+    let (mut plans, mut descriptions) = (0, 0);
+    let mut errors = Vec::new();
     for page in pages() {
-        let page = page.to_str().expect("a UTF-8 path");
-        for block in blocks(page, "yaml") {
-            let is_plan = block.starts_with("version: 1\n") && block.contains("\ntraffic:");
-            if !is_plan || block.contains(".yaml") || block.contains(".yml") {
+        let workdir = Workdir::new();
+        let mut description: Option<String> = None;
+        for block in blocks(&page, "yaml") {
+            if value_of(&block, "version").is_none() {
                 continue;
             }
-            workdir.write_file("plan.yaml", &block);
-            let output = workdir.run(&["validate", "plan.yaml"]);
-            assert_eq!(output.code(), 0, "{page}:\n{block}\n{}", output.stderr);
-            count += 1;
+            let plan_keys = ["system", "traffic", "faults"];
+            let is_plan = plan_keys.iter().any(|key| value_of(&block, key).is_some());
+            let system_file = value_of(&block, "system").filter(|name| name.ends_with(".yaml"));
+            if let Some((name, text)) = system_file.zip(description.as_ref()) {
+                workdir.write_file(name, text);
+            } else if block.contains(".yaml") || block.contains(".yml") {
+                description = None;
+                continue;
+            }
+            workdir.write_file("example.yaml", &block);
+            let output = if is_plan {
+                plans += 1;
+                workdir.run(&["validate", "example.yaml"])
+            } else {
+                descriptions += 1;
+                description = Some(block.clone());
+                workdir.run(&["system", "check", "example.yaml"])
+            };
+            if output.code() != 0 {
+                errors.push(format!("{}:\n{block}\n{}", page.display(), output.stderr));
+            }
         }
     }
-    assert!(count >= 8, "{count} plans");
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
+    assert!(plans >= 8, "{plans} plans");
+    assert!(descriptions >= 5, "{descriptions} descriptions");
 }
 
 /// The anchors that GitHub generates for the headings of a page.
 fn anchors(page: &Path) -> Vec<String> {
-    let text = fs::read_to_string(page).expect("a page");
+    let text = read(page);
     let prose = text.split("```").step_by(2).flat_map(str::lines);
     let headings = prose.filter_map(|line| line.strip_prefix('#'));
     let anchor = |heading: &str| {
@@ -249,6 +274,7 @@ fn anchors(page: &Path) -> Vec<String> {
     headings.map(anchor).collect()
 }
 
+/// A link must name an existing file and heading, and must not lead to a mere pointer.
 #[apply(fast!)]
 fn relative_links_resolve() {
     let others = [
@@ -260,11 +286,13 @@ fn relative_links_resolve() {
     ];
     let mut links = 0;
     let mut broken = Vec::new();
+    let pointers = pages().into_iter().filter(|page| is_pointer(page));
+    let pointers = Vec::from_iter(pointers.map(|page| page.canonicalize().expect("a page")));
     for page in pages()
         .into_iter()
         .chain(others.map(|page| root().join(page)))
     {
-        let text = fs::read_to_string(&page).expect("a page");
+        let text = read(&page);
         for rest in text.split("](").skip(1) {
             let target = rest.split(')').next().unwrap_or_default();
             if target.starts_with("http") {
@@ -276,7 +304,10 @@ fn relative_links_resolve() {
                 file => page.parent().expect("a directory").join(file),
             };
             let has_anchor = || anchor.is_empty() || anchors(&path).iter().any(|it| it == anchor);
-            if !path.exists() || !has_anchor() {
+            let is_current = path
+                .canonicalize()
+                .is_ok_and(|file| !pointers.contains(&file));
+            if !is_current || !has_anchor() {
                 broken.push(format!("{} links to {target}", page.display()));
             }
             links += 1;
@@ -288,23 +319,24 @@ fn relative_links_resolve() {
 
 #[apply(fast!)]
 fn every_page_is_linked_from_its_index() {
-    for page in pages() {
-        let name = page.strip_prefix(root()).expect("a page of the repository");
-        let (index, link) = match name.strip_prefix("docs") {
+    let docs = root().join("docs");
+    for page in pages().iter().filter(|page| !is_pointer(page)) {
+        let (index, link) = match page.strip_prefix(&docs) {
             Ok(link) if link.starts_with("found") => ("docs/found.md", link),
-            Ok(_) => ("README.md", name),
+            Ok(link) if link == Path::new("README.md") => {
+                ("README.md", Path::new("docs/README.md"))
+            }
+            Ok(link) => ("docs/README.md", link),
             Err(_) => continue,
         };
-        let text = fs::read_to_string(root().join(index)).expect("an index");
         let link = format!("]({})", link.display());
-        assert!(text.contains(&link), "{index} lacks {link}");
+        assert!(read(index).contains(&link), "{index} lacks {link}");
     }
 }
 
 /// ARCHITECTURE.md and the recipes name modules as the code does, without `.rs`, below the folder of their crate.
 #[apply(fast!)]
 fn code_map_names_existing_paths() {
-    let read = |page: &str| fs::read_to_string(root().join(page)).expect("a page");
     let contributing = read("docs/contributing.md");
     let (_, recipes) = contributing.split_once("\n## Recipes\n").expect("recipes");
     let text = read("ARCHITECTURE.md") + recipes;
@@ -354,54 +386,4 @@ fn code_map_names_existing_paths() {
     }
     assert!(count > 100, "{count} names");
     assert!(missing.is_empty(), "there is no {}", missing.join(", "));
-}
-
-#[apply(fast!)]
-fn table_of_fault_kinds_is_up_to_date() {
-    let table = paxosctl_engine::fault::manual_table();
-    expect_table("docs/plans.md", "verbs", &table);
-}
-
-#[apply(fast!)]
-fn table_of_reasons_is_up_to_date() {
-    let table = paxosctl_engine::saved::result::ReasonCode::manual_table();
-    expect_table("docs/troubleshooting.md", "reasons", &table);
-}
-
-#[apply(fast!)]
-fn tables_of_workloads_list_every_operation() {
-    for page in ["docs/concepts.md", "docs/plans.md"] {
-        let text = fs::read_to_string(root().join(page)).expect("a page");
-        let (_, table) = text
-            .split_once("| workload | operations |")
-            .expect("a table");
-        for model in Model::describable() {
-            let name = format!("`{}`", model.as_str());
-            let mut rows = table.lines().filter_map(|row| row.split_once(" | "));
-            let (_, listed) = rows
-                .find(|(names, _)| names.contains(&name))
-                .unwrap_or_else(|| panic!("{page} lacks {name}"));
-            for kind in model.spec().operations() {
-                let operation = format!("`{}", kind.as_str());
-                assert!(listed.contains(&operation), "{page}: {name} lacks {kind:?}");
-            }
-        }
-    }
-}
-
-/// Compares the text between the comments `marker` and `/marker` of a page with the `derived` table.
-fn expect_table(page: &str, marker: &str, derived: &str) {
-    let (begin, end) = (
-        format!("<!-- {marker} -->\n"),
-        format!("<!-- /{marker} -->"),
-    );
-    let path = root().join(page);
-    let page = fs::read_to_string(&path).expect("a page");
-    let (before, rest) = page.split_once(&begin).expect("a table");
-    let (stored, after) = rest.split_once(&end).expect("its end");
-    if std::env::var_os("REWRITE").is_some() {
-        let page = format!("{before}{begin}{derived}{end}{after}");
-        return fs::write(&path, page).expect("written");
-    }
-    assert_eq!(stored, derived, "run this test with REWRITE=1");
 }

@@ -168,15 +168,3 @@ traffic: [{at: 0s, as: ann, add: 1}, {at: 1s, as: ann, read: all}]
     let mut shell = workdir.shell("ulimit -Sn 64; paxosctl run plan.yaml --runs 3 --jobs 3");
     crate::support::wait_for_exit(shell.spawn().expect("a shell")).expect_code(0);
 }
-
-#[apply(fast!)]
-fn the_documented_example_is_valid() {
-    let page = include_str!("../../../docs/topologies.md");
-    let blocks = page.split("```yaml\n").skip(1);
-    let blocks = blocks.filter_map(|rest| rest.split("```").next());
-    let workdir = Workdir::new();
-    for (name, block) in ["sharded.yaml", "plan.yaml"].into_iter().zip(blocks) {
-        workdir.write_file(name, block);
-    }
-    workdir.run(&["validate", "plan.yaml"]).expect_code(0);
-}

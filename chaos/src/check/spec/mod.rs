@@ -14,7 +14,7 @@ pub struct CheckSpec {
     /// The name in plans and JSON.
     pub name: &'static str,
     /// The property that holds if the check passes.
-    title: &'static str,
+    pub title: &'static str,
     expected_by: ExpectedBy,
     pub subject: Subject,
     pub timing: Timing,
@@ -137,6 +137,11 @@ impl AsRef<str> for CheckId {
 impl CheckSpec {
     pub fn named(name: &str) -> &'static CheckSpec {
         CheckId::named(name).spec()
+    }
+
+    /// The built-in checks.
+    pub fn all() -> impl Iterator<Item = &'static CheckSpec> {
+        table::CHECKS.iter()
     }
 
     /// The names that `expect.violated` accepts for the chat, or for any other system.
