@@ -10,10 +10,7 @@ use crate::support::{Workdir, assert_no_processes, wait_for_exit};
 fn two_pytest_suites_run_at_once() {
     require(&[Need::Program("pytest-3")]);
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
-    let pages = ["clusters.md", "reference/clusters.md"];
-    let manual = pages
-        .map(|page| fs::read_to_string(docs.join(page)).expect(page))
-        .concat();
+    let manual = fs::read_to_string(docs.join("reference/clusters.md")).expect("the manual");
     let workdir = Workdir::new();
     for name in ["conftest.py", "test_chat.py"] {
         let code = fs::read_to_string(docs.join("pytest").join(name)).expect(name);

@@ -260,6 +260,15 @@ fn example_plans_and_descriptions_are_valid() {
     assert!(descriptions >= 5, "{descriptions} descriptions");
 }
 
+#[apply(fast!)]
+fn description_of_sharded_mongodb_is_valid() {
+    let path = root().join("docs/topologies/mongodb-sharded.yaml");
+    let path = path.to_str().expect("a UTF-8 path");
+    Workdir::new()
+        .run(&["system", "check", path])
+        .expect_code(0);
+}
+
 /// The anchors that GitHub generates for the headings of a page.
 fn anchors(page: &Path) -> Vec<String> {
     let text = read(page);
