@@ -176,11 +176,25 @@ fn quick_commands(page: &Path) -> Vec<String> {
     commands
 }
 
+/// The name and the text of each YAML block that follows a paragraph with "Save this … as `NAME`".
+fn files_to_save(page: &Path) -> Vec<(String, String)> {
+    let text = read(page);
+    let files = text.split("\n\n```yaml\n").zip(blocks(page, "yaml"));
+    let files = files.filter_map(|(before, block)| {
+        let (_, instruction) = before.rsplit("\n\n").next()?.split_once("Save this")?;
+        Some((instruction.split('`').nth(1)?.to_owned(), block))
+    });
+    files.collect()
+}
+
 /// Runs the quick commands of a page in order, as a reader would without a clone of the repository.
 fn run_commands(page: &Path) {
     let workdir = Workdir::new();
     // The binary to which a page upgrades a server.
     workdir.write_script("etcd-3.5", "#!/bin/sh\nexec etcd \"$@\"\n");
+    for (name, text) in files_to_save(page) {
+        workdir.write_file(&name, &text);
+    }
     let commands = quick_commands(page);
     if commands
         .iter()
