@@ -149,7 +149,7 @@ pub enum CliCommand {
     Chat(ChatArgs),
     /// Validate plans without running them
     Validate {
-        /// Plan files, or names of built-in plans (see `paxosctl plan list`)
+        /// Plan files, directories of them, or names of built-in plans (see `paxosctl plan list`)
         #[arg(required = true, value_name = "PLAN", value_parser = PlanParser, hide_possible_values = true)]
         plans: Vec<PathBuf>,
     },

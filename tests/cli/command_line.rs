@@ -117,6 +117,10 @@ fn validate_reports_errors_of_all_plans() {
         "{}",
         output.stderr
     );
+    let of_directory = workdir.run(&["validate", "."]);
+    of_directory.expect_code(2);
+    assert!(of_directory.stdout.contains("good.yaml"));
+    assert!(of_directory.stderr.contains("second.yaml:6:"));
     let missing = workdir.run(&["validate", "nowhere.yaml"]);
     missing.expect_code(2);
     assert!(missing.stderr.contains("nowhere.yaml"));

@@ -29,7 +29,7 @@ impl Run<'_> {
             from: self.backend.now(),
             length: self.plan.settle,
         };
-        let mut report_at = Some(limit.from + REPORT_AFTER);
+        let (mut report_at, mut is_reported) = (limit.from + REPORT_AFTER, false);
         loop {
             let now = self.backend.now();
             let is_late = now >= self.deadline(limit) || self.tracker.level().is_none();
@@ -39,9 +39,18 @@ impl Run<'_> {
                 // The stage's records are among the observations.
                 return self.wait(now);
             };
-            if report_at.take_if(|at| now >= *at).is_some() {
-                let line = &format!("waiting for {awaited}");
-                (self.progress)(Progress::Logged { at: now, line });
+            if now >= report_at && !(is_late && is_reported) {
+                // Beyond the limit, only a command's own timeout remains.
+                let (line, until) = if is_late {
+                    (format!("waiting for {awaited}"), Duration::MAX)
+                } else {
+                    limit.announce(&awaited, self.backend.cpu_waits(), now)
+                };
+                (report_at, is_reported) = (until.max(now + REPORT_AFTER), true);
+                (self.progress)(Progress::Logged {
+                    at: now,
+                    line: &line,
+                });
             }
             self.wait(now + SHORT_TICK)?;
         }

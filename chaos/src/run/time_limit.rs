@@ -30,15 +30,41 @@ impl TimeLimit {
         self.from.saturating_add(self.length)
     }
 
+    /// The deadline on the most overloaded machine. `is_saturating` says that a node itself takes all cores.
+    fn latest(self, is_saturating: bool) -> Duration {
+        let latest = (self.from).saturating_add(self.length.saturating_mul(MAX_FACTOR));
+        latest.saturating_add(SATURATED_EXTENSION * u32::from(is_saturating))
+    }
+
+    /// The progress message of a wait within this limit, and the time at which that message is out of date.
+    pub(super) fn announce(
+        self,
+        awaited: &str,
+        waits: &[CpuWait],
+        now: Duration,
+    ) -> (String, Duration) {
+        let is_saturating = CpuWait::total(waits, micros(self.from), micros(now)).is_saturating;
+        let (cause, until) = if now < self.planned() {
+            ("", self.planned())
+        } else {
+            (
+                "the machine is overloaded, which extends `settle`: ",
+                self.latest(is_saturating),
+            )
+        };
+        let seconds = until.saturating_sub(now).as_secs_f64();
+        (
+            format!("{cause}waiting up to {seconds:.1}s for {awaited}"),
+            until,
+        )
+    }
+
     /// The deadline as far as it is known at `now`. Time that no sample covers yet does not count as usable.
     pub fn deadline(self, waits: &[CpuWait], now: Duration) -> Duration {
         let sampled_us = waits.last().map_or(0, |last| last.to_us);
         let lost = CpuWait::total(waits, micros(self.from), sampled_us);
         let extended = (self.planned()).saturating_add(Duration::from_micros(lost.waited_us));
-        let mut latest = (self.from).saturating_add(self.length.saturating_mul(MAX_FACTOR));
-        if lost.is_saturating {
-            latest = latest.saturating_add(SATURATED_EXTENSION);
-        }
+        let latest = self.latest(lost.is_saturating);
         // Any work since the last sample has taken time from a saturating node.
         if lost.share() < MIN_LOST_SHARE && !lost.is_saturating {
             self.planned()
@@ -86,6 +112,23 @@ mod tests {
             [0, 40, 500, 990].map(|ms| expires_at(ms, false)),
             [10, 10, 20, 30]
         );
+    }
+
+    #[test]
+    fn a_wait_announces_its_deadline_and_then_the_extended_one() {
+        let second = Duration::from_secs;
+        let limit = TimeLimit {
+            from: second(5),
+            length: second(60),
+        };
+        let planned = "waiting up to 57.0s for x".to_owned();
+        assert_eq!(limit.announce("x", &[], second(8)), (planned, second(65)));
+        let (line, until) = limit.announce("x", &[], second(65));
+        assert!(
+            line.contains("overloaded") && line.ends_with("up to 120.0s for x"),
+            "{line}"
+        );
+        assert_eq!(until, second(185));
     }
 
     #[test]

@@ -7,13 +7,16 @@ use std::borrow::Cow;
 const MAX_MESSAGE_CHARS: usize = 500;
 
 /// Escapes control characters, invisible characters and bidirectional overrides. The result is a single line.
+/// A tab that indents, as in a Java stack trace, becomes spaces.
 pub fn sanitize(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut before = ' ';
     for c in text.chars() {
         // Emoji and some scripts are written with joiners.
         let is_joiner = matches!(c, '\u{200c}' | '\u{200d}') && !before.is_ascii();
-        if is_unsafe_char(c) && !is_joiner {
+        if c == '\t' && before.is_whitespace() {
+            out.push_str("    ");
+        } else if is_unsafe_char(c) && !is_joiner {
             out.extend(c.escape_default());
         } else {
             out.push(c);
@@ -90,6 +93,13 @@ pub fn escape_ci_commands(text: &str) -> Cow<'_, str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_tab_that_indents_becomes_spaces() {
+        assert_eq!(message("\t\tat Kv.run"), "        at Kv.run");
+        assert_eq!(sanitize("| \tat Kv.run"), "|     at Kv.run");
+        assert_eq!(sanitize("a\tb"), "a\\tb");
+    }
 
     #[test]
     fn control_characters_are_escaped() {

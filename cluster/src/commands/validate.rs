@@ -5,16 +5,17 @@ use std::path::PathBuf;
 use paxosctl_engine::plan;
 use paxosctl_text::sanitize;
 
+use super::run::{load_plans, plan_files};
 use crate::exit::{Exit, Failure, PlanProblems};
 use crate::output::{note, print};
-use crate::plans;
 
 /// Loads every plan before failing, so that the errors of all plans are reported together.
 pub fn validate(paths: &[PathBuf]) -> Result<Exit, Failure> {
     let mut problems = PlanProblems::default();
-    for path in paths {
+    let paths = Vec::from_iter(paths.iter().cloned().flat_map(plan_files));
+    for (path, loaded) in load_plans(&paths) {
         let display_path = sanitize(&path.display().to_string());
-        match plans::load(path) {
+        match loaded {
             Ok(plan) => {
                 for lint in plan::lints(&plan)
                     .into_iter()

@@ -1,5 +1,6 @@
 //! Progress messages for a system that is slow to start.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use paxosctl_text::{message, truncate};
@@ -14,7 +15,7 @@ const MAX_LINE_LENGTH: usize = 120;
 pub struct NotReadyInfo {
     /// The server, client or other thing that is waited for.
     pub server: String,
-    /// The result of the last probe.
+    /// The result of the last test of readiness.
     pub why: String,
     pub last_lines: Vec<String>,
     /// A hint from diagnosing the server, if there is one.
@@ -85,22 +86,30 @@ impl<'a> ProgressReporter<'a> {
     }
 }
 
-/// Formats the pending items, with the first one's reason and its last `lines` of output.
+/// Formats the pending items by their reasons, with the first one's last `lines` of output.
 pub fn still_waiting(late: &[NotReadyInfo], lines: usize) -> String {
     let Some(first) = late.first() else {
         return "some servers are waiting for their dependencies".to_owned();
     };
-    let names: Vec<&str> = late.iter().map(|late| late.server.as_str()).collect();
-    let mut text = format!("still waiting for {}", names.join(", "));
-    if !first.why.is_empty() {
-        text.push_str(&format!(": {}", message(&first.why)));
-    }
+    let describe = |why: &str| {
+        let alike = late.iter().filter(|item| item.why == why);
+        let names = Vec::from_iter(alike.map(|item| item.server.as_str())).join(", ");
+        match why {
+            "" => names,
+            why => format!("{names}: {}", message(why)),
+        }
+    };
+    let mut text = format!("still waiting for {}", describe(&first.why));
     let skipped = first.last_lines.len().saturating_sub(lines);
     for line in &first.last_lines[skipped..] {
         text.push_str(&format!("\n  | {}", truncate(line, MAX_LINE_LENGTH)));
     }
     if let Some(help) = &first.help {
         text.push_str(&format!("\n= help: {help}"));
+    }
+    let mut reasons = BTreeSet::from([&first.why]);
+    for item in late.iter().filter(|item| reasons.insert(&item.why)) {
+        text.push_str(&format!("\nand for {}", describe(&item.why)));
     }
     text
 }
@@ -114,9 +123,12 @@ mod tests {
         let mut late = NotReadyInfo::new("s2", "port 7000: Connection refused");
         late.last_lines = vec!["one".into(), "two \u{1b}[1m".into()];
         late.help = Some("have it listen".into());
+        let alike = NotReadyInfo::new("s3", &late.why);
+        let worker = NotReadyInfo::new("s4", "it has not printed `up` yet");
         assert_eq!(
-            still_waiting(&[late, NotReadyInfo::new("s3", "")], 1),
-            "still waiting for s2, s3: port 7000: Connection refused\n  | two \\u{1b}[1m\n= help: have it listen"
+            still_waiting(&[late, worker, alike], 1),
+            "still waiting for s2, s3: port 7000: Connection refused\n  | two \\u{1b}[1m\n= help: have it listen\n\
+             and for s4: it has not printed `up` yet"
         );
         let leader = NotReadyInfo::new("a leader", "");
         assert_eq!(still_waiting(&[leader], 1), "still waiting for a leader");

@@ -38,6 +38,7 @@ use crate::supervisor::run_detached;
 use matrix::{PlannedRun, RunMatrix};
 use stages::Run;
 pub(super) use stages::execute::record_history;
+pub(super) use validate::{load_plans, plan_files};
 
 /// Validated arguments of `run`, for one or more runs.
 #[derive(Debug)]

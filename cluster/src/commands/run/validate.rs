@@ -285,7 +285,7 @@ fn replay(args: &RunArgs, dir: &RunDir) -> Result<PlannedRun, Failure> {
 
 /// The YAML files in and below a directory, by name, without hidden entries and saved runs. Any other path stands for itself, and
 /// so does a directory that has none, or that has the name of a plan.
-fn plan_files(path: PathBuf) -> Vec<PathBuf> {
+pub fn plan_files(path: PathBuf) -> Vec<PathBuf> {
     fn below(dir: &Path) -> Vec<PathBuf> {
         let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
         let mut entries = Vec::from_iter(
@@ -315,7 +315,7 @@ fn plan_files(path: PathBuf) -> Vec<PathBuf> {
 
 /// Loads the plans, and skips the system descriptions and Compose files that a pattern such as `plans/*.yaml` matches
 /// too. If nothing else is named, they remain as errors.
-fn load_plans(paths: &[PathBuf]) -> Vec<(&PathBuf, Result<Plan, PlanErrors>)> {
+pub fn load_plans(paths: &[PathBuf]) -> Vec<(&PathBuf, Result<Plan, PlanErrors>)> {
     let loaded = paths.iter().map(|path| (path, plans::load(path)));
     let (skipped, rest): (Vec<_>, Vec<_>) = loaded.partition(|(path, loaded)| {
         loaded.is_err() && path.is_file() && plan::describes_system(path)

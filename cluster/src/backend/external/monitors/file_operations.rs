@@ -6,12 +6,15 @@ use std::path::Path;
 
 use paxosctl_hosts::{FileEvent, FileOperation};
 use paxosctl_search::explore::FileOperationCount;
+use paxosctl_text::message;
 
 /// Name of the saved counts, in the directory of a run's nodes.
 const FILE_NAME: &str = "file-operations.json";
 /// Distinct pairs of event and pattern that are counted. Further names, which are probably random, count as `*`.
 const MAX_PATTERNS: usize = 256;
 const MAX_TIMES: usize = 32;
+/// The patterns that a message lists.
+const MAX_LISTED: usize = 6;
 /// A burst of operations gets one time, so that it cannot crowd out the later ones.
 const MIN_INTERVAL_US: u64 = 20_000;
 /// Length from which a word that mixes letters and digits, or cases, is taken for a random or hexadecimal id.
@@ -35,7 +38,7 @@ pub fn event_name(operation: FileOperation) -> &'static str {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub struct OperationCounts(BTreeMap<(&'static str, String), FileOperationCount>);
 
 impl OperationCounts {
@@ -59,10 +62,28 @@ impl OperationCounts {
         }
     }
 
-    /// The patterns of the files on which this event occurred.
-    pub fn patterns(&self, event: &str) -> impl Iterator<Item = &str> {
-        let keys = self.0.keys().filter(move |(own, _)| *own == event);
-        keys.map(|(_, pattern)| pattern.as_str())
+    /// Explains a trigger on this event that never matched. `earlier` are the counts at the time when it was armed.
+    pub fn explain_miss(&self, event: &str, earlier: &OperationCounts) -> String {
+        let list = |is_recent: bool| {
+            let rows = self.0.iter().filter(|(key, row)| {
+                let before = earlier.0.get(key).map_or(0, |row| row.count);
+                key.0 == event && (row.count > before) == is_recent
+            });
+            Vec::from_iter(rows.take(MAX_LISTED).map(|(_, row)| message(&row.file))).join(", ")
+        };
+        let mut text = match list(true).as_str() {
+            "" => format!(
+                "there were no `{event}` in any server's directory while the trigger was armed"
+            ),
+            files => format!(
+                "no match while the trigger was armed, among all servers' `{event}` of {files}"
+            ),
+        };
+        let files = list(false);
+        if !files.is_empty() {
+            text += &format!("; `{event}` of {files} occurred only before it was armed");
+        }
+        text
     }
 
     /// Saves the counts in the directory of the run's nodes. No verdict depends on them, so a failure is ignored.
@@ -123,6 +144,35 @@ mod tests {
     use paxosctl_engine::fault::FilePattern;
 
     use super::*;
+
+    #[test]
+    fn a_miss_separates_the_operations_from_before_the_arming() {
+        let counts = |rows: &[(&str, u64)]| {
+            let row = |&(file, count): &(&str, u64)| {
+                let file = file.to_owned();
+                (
+                    ("syncs", file.clone()),
+                    FileOperationCount {
+                        file,
+                        count,
+                        ..Default::default()
+                    },
+                )
+            };
+            OperationCounts(rows.iter().map(row).collect())
+        };
+        let earlier = counts(&[("./meta", 1), ("./wal", 2)]);
+        assert_eq!(
+            counts(&[("./meta", 1), ("./wal", 5)]).explain_miss("syncs", &earlier),
+            "no match while the trigger was armed, among all servers' `syncs` of ./wal; \
+             `syncs` of ./meta occurred only before it was armed"
+        );
+        assert!(
+            earlier
+                .explain_miss("syncs", &earlier)
+                .starts_with("there were no `syncs`")
+        );
+    }
 
     #[test]
     fn a_pattern_hides_numbers_and_matches_its_file() {

@@ -10,7 +10,7 @@ mod calls;
 mod failpoints;
 mod output;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -53,6 +53,8 @@ struct State {
 struct Armed {
     watch: Watch,
     matches: u64,
+    /// The file operations before the trigger was armed.
+    earlier_operations: OperationCounts,
     /// Recent output of servers that may yet turn out to have the watched role.
     undecided: Vec<Printed>,
     fired: Option<Firing>,
@@ -215,6 +217,7 @@ impl Triggers {
         let armed = Armed {
             watch: watch.clone(),
             matches: 0,
+            earlier_operations: lock(&self.state).counts.clone(),
             undecided: Vec::new(),
             fired: None,
         };
@@ -314,7 +317,12 @@ impl Triggers {
             };
         }
         let state = lock(&self.state);
-        let Armed { watch, matches, .. } = state.armed.get(&id)?;
+        let Armed {
+            watch,
+            matches,
+            earlier_operations,
+            ..
+        } = state.armed.get(&id)?;
         let matches = matches + self.failpoints.hits(id);
         if matches > 0 {
             return Some(too_few_matches(matches, watch.occurrence));
@@ -325,19 +333,7 @@ impl Triggers {
             }
             Activity::Prints(text) => trigger_hint(&watch.server, text, nodes, journal),
             Activity::Failpoint(failpoint) => failpoints::hint(failpoint),
-            Activity::File(file) => {
-                let seen: BTreeSet<&str> = state.counts.patterns(&file.event).take(6).collect();
-                let seen: Vec<String> =
-                    seen.into_iter().map(|it| message(it).to_string()).collect();
-                match seen.is_empty() {
-                    true => format!("no server {} anything in its directory", file.event),
-                    false => format!(
-                        "no match; the run has `{}` of {}",
-                        file.event,
-                        seen.join(", ")
-                    ),
-                }
-            }
+            Activity::File(file) => state.counts.explain_miss(&file.event, earlier_operations),
             _ => return None,
         })
     }
