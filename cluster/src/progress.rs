@@ -212,8 +212,16 @@ impl RunProgress<'_> {
     fn show_on_bar(&mut self, update: Update) {
         let Some(bar) = &self.bar else { return };
         match (update.kind, update.line) {
-            (UpdateKind::Phase { at, phase, until }, _) => {
-                bar.set_prefix(format!("{}{}", self.label, phase_label(phase)));
+            (
+                UpdateKind::Phase {
+                    at,
+                    phase,
+                    label,
+                    until,
+                },
+                _,
+            ) => {
+                bar.set_prefix(format!("{}{label}", self.label));
                 if phase == Phase::Run {
                     bar.set_length(millis(until));
                 }
@@ -249,6 +257,7 @@ enum UpdateKind {
     Phase {
         at: Duration,
         phase: Phase,
+        label: String,
         until: Duration,
     },
     Counts {
@@ -262,7 +271,17 @@ enum UpdateKind {
 impl From<Progress<'_>> for Update {
     fn from(progress: Progress) -> Update {
         let kind = match progress {
-            Progress::Phase { at, phase, until } => UpdateKind::Phase { at, phase, until },
+            Progress::Phase {
+                at,
+                phase,
+                label,
+                until,
+            } => UpdateKind::Phase {
+                at,
+                phase,
+                label: label.to_owned(),
+                until,
+            },
             Progress::Counts {
                 at,
                 said,
@@ -289,7 +308,7 @@ const SLOW_ACTION: Duration = Duration::from_secs(1);
 /// Formats an event as a line; `None` for counts, which are too frequent.
 fn line(progress: Progress) -> Option<String> {
     let (at, text) = match progress {
-        Progress::Phase { at, phase, .. } => (at, phase_label(phase).to_owned()),
+        Progress::Phase { at, label, .. } => (at, label.to_owned()),
         Progress::Action(action) => {
             let [at, done] = [action.at_us, action.done_us].map(Duration::from_micros);
             let text = describe_action(action);
@@ -311,7 +330,9 @@ fn line(progress: Progress) -> Option<String> {
 
 fn object(progress: Progress) -> Value {
     match progress {
-        Progress::Phase { at, phase, until } => json!({
+        Progress::Phase {
+            at, phase, until, ..
+        } => json!({
             "type": "phase", "at_ms": millis(at), "phase": phase, "until_ms": millis(until),
         }),
         Progress::Action(action) => json!({"type": "action", "action": action}),
@@ -335,17 +356,6 @@ fn object(progress: Progress) -> Value {
         } => json!({
             "type": "counts", "at_ms": millis(at), "said": said, "acked": acked, "open": open,
         }),
-    }
-}
-
-fn phase_label(phase: Phase) -> &'static str {
-    match phase {
-        Phase::Run => "traffic and faults",
-        Phase::Heal => "healing all faults",
-        Phase::Drain => "waiting for outstanding requests",
-        Phase::Settle => "waiting for the replicas to converge",
-        Phase::Converged => "all servers are ready for the final reads",
-        Phase::FinalReads => "final reads",
     }
 }
 
@@ -500,101 +510,4 @@ fn millis(at: Duration) -> u64 {
 }
 
 #[cfg(test)]
-mod tests {
-    use paxosctl_engine::under_test::Action;
-
-    use super::*;
-
-    fn action(changes: Vec<NodeChange>) -> ActionLine {
-        ActionLine {
-            call: None,
-            at_us: 3_200_000,
-            done_us: 3_201_000,
-            fault: "f1".into(),
-            firing: 1,
-            step: FaultStep::Break,
-            planned: "kill leader".into(),
-            resolved: vec!["s2".into()],
-            action: Action::Kill {
-                nodes: vec!["s2".into()],
-            },
-            changes,
-            error: None,
-        }
-    }
-
-    fn exited(node: &str) -> NodeChange {
-        NodeChange::Exited {
-            node: node.into(),
-            status: "signal 9".into(),
-        }
-    }
-
-    #[test]
-    fn an_action_is_one_line() {
-        let killed = action(vec![exited("s2")]);
-        assert_eq!(
-            line(Progress::Action(&killed)).as_deref(),
-            Some("  3.2s  kill leader → s2 (signal 9)")
-        );
-        let mut failed = action(Vec::new());
-        failed.error = Some("no leader".into());
-        failed.resolved.clear();
-        assert_eq!(
-            line(Progress::Action(&failed)).as_deref(),
-            Some("  3.2s  kill leader (failed: no leader)")
-        );
-    }
-
-    /// Otherwise events printed in the meantime would seem to precede the action.
-    #[test]
-    fn slow_action_shows_start_and_end_time() {
-        let mut slow = action(vec![exited("s2")]);
-        slow.done_us = 9_500_000;
-        assert_eq!(
-            line(Progress::Action(&slow)).as_deref(),
-            Some("  9.5s  kill leader → s2 (signal 9), started at 3.2s")
-        );
-    }
-
-    #[test]
-    fn many_links_are_counted_instead_of_named() {
-        let mut cut = action(Vec::new());
-        cut.planned = "partition servers | clients".into();
-        cut.resolved = (1..=12).map(|n| format!("s1->c{n}")).collect();
-        let all = cut.resolved.join(", ");
-        assert_eq!(
-            describe_action(&cut),
-            format!("partition servers | clients → {all}")
-        );
-        cut.resolved.push("s1->c13".into());
-        assert_eq!(
-            describe_action(&cut),
-            "partition servers | clients → s1->c1, s1->c2, s1->c3, s1->c4, s1->c5, s1->c6 and 7 more"
-        );
-    }
-
-    #[test]
-    fn both_directions_of_a_link_are_shown_as_one() {
-        let links = ["s3->s1", "s3->s2", "s1->s3"].map(String::from);
-        assert_eq!(describe_step("drop", &links, &[]), "drop → s3<->s1, s3->s2");
-    }
-
-    #[test]
-    fn nodes_are_named_if_their_effects_differ() {
-        assert_eq!(describe_changes(&[exited("s1"), exited("s2")]), "signal 9");
-        let nothing = NodeChange::noop("s3", "it is already down");
-        assert_eq!(
-            describe_changes(&[exited("s1"), exited("s2"), nothing]),
-            "s1, s2: signal 9; s3: no effect: it is already down"
-        );
-        let started = NodeChange::Started {
-            node: "s1".into(),
-            pid: 1,
-        };
-        assert_eq!(
-            describe_changes(&[exited("s1"), started]),
-            "signal 9, then started"
-        );
-    }
-}
+mod tests;

@@ -11,6 +11,7 @@ use paxosctl_judge::workloads::NO_SERVER;
 use paxosctl_text::{time, timestamp};
 
 use super::fault_impact::rules;
+use super::unavailability_windows::excuse;
 use super::{CheckBase, CheckReport, Gap, TimedFindings};
 use crate::plan::{Plan, probe};
 use crate::saved::history::{Injection, Phase, micros};
@@ -103,6 +104,7 @@ struct Outage<'a> {
 struct Survey<'a> {
     limit: Limit,
     windows: &'a [(u64, u64)],
+    is_quorum_system: bool,
     /// The spans in which a fault refused connections. Whether that cuts a link depends on the connections that are open, so they
     /// neither excuse an outage nor prove one.
     refusals: Vec<(u64, u64)>,
@@ -188,7 +190,8 @@ pub(crate) fn check<'c>(base: &'c CheckBase, limit: Limit, evidence: &Evidence) 
             "longest outage: {longest} at {}",
             timestamp(outage.possible.from_us)
         ),
-        None => format!("no {} failed or waited", base.request_noun),
+        None if system.waits.is_empty() => format!("no {} failed or waited", base.request_noun),
+        None => "no outage while the limit applied".to_owned(),
     };
     let comparisons = if limit.is_for_recoveries {
         survey.heals.len()
@@ -243,6 +246,7 @@ impl<'a> Survey<'a> {
         Survey {
             limit,
             windows,
+            is_quorum_system: base.connectivity.layout.is_quorum_system(),
             refusals: join(refusals, 0),
             closing_us: heals.last().map_or(0, |it| it.0).max(traffic_end_us),
             heals,
@@ -391,8 +395,13 @@ impl<'a> Survey<'a> {
         let from_us = outage.possible.from_us;
         let heal = self.heals[..self.heals.partition_point(|it| it.0 <= from_us)].last();
         let after = heal.filter(|_| self.limit.is_for_recoveries);
+        let obligation = if self.is_quorum_system {
+            "with a quorum available"
+        } else {
+            "which no fault excuses"
+        };
         format!(
-            "{} for {} from {} on{}, with a quorum available",
+            "{} for {} from {} on{}, {obligation}",
             outage.scope.subject,
             outage.length(),
             timestamp(from_us),
@@ -414,6 +423,44 @@ pub(crate) fn join(spans: impl IntoIterator<Item = (u64, u64)>, pause_us: u64) -
         }
     }
     joined
+}
+
+/// The note on the longest outage that exceeds a limit which holds, and so must have been excused.
+pub(crate) fn excused_note(base: &CheckBase, limit: Limit, evidence: &Evidence) -> Option<String> {
+    let survey = Survey::new(base, limit, &[(0, u64::MAX)]);
+    let mut outages = Vec::new();
+    for scope in &evidence.scopes {
+        survey.measure(scope, &mut outages);
+    }
+    let spans = outages.iter().map(|outage| outage.possible);
+    let longest = spans.max_by_key(|span| span.length_us())?;
+    if longest.length_us() <= limit.length_us {
+        return None;
+    }
+    let excused = longest.without(&evidence.windows).into_iter();
+    let excused = excused.max_by_key(|span| span.length_us())?;
+    let middle_us = excused.from_us + excused.length_us() / 2;
+    let active = Vec::from_iter(
+        base.injections
+            .iter()
+            .filter(|fault| fault.active_at(middle_us)),
+    );
+    let during = String::from_iter(
+        active
+            .iter()
+            .map(|fault| format!(", during {}", fault.describe())),
+    );
+    let excuse = excuse(base, &active, excused);
+    let advice = excuse.advice.map_or_else(String::new, |advice| {
+        format!("; to require service in such a period, {advice}")
+    });
+    Some(format!(
+        "the limit of {} on outages holds only because an outage was excused: from {} to {}{during}, {}{advice}",
+        time(limit.length_us),
+        timestamp(longest.from_us),
+        timestamp(longest.to_us),
+        excuse.text
+    ))
 }
 
 /// The note on limits that were judged by the plan's own traffic.

@@ -50,6 +50,8 @@ pub fn obstacle(plan: &Plan) -> Option<&'static str> {
         Some("the plan has no traffic")
     } else if plan.system.maelstrom().is_some() {
         Some("Maelstrom nodes get none")
+    } else if spec.runs_commands {
+        Some("the load consists of commands")
     } else if spec.probe.is_none() {
         Some("the workload allows no further write")
     } else if plan.expects_reads() && shares_data(spec) {

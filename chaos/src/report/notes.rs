@@ -9,8 +9,8 @@ use crate::saved::result::{
 };
 use crate::under_test::ExecutionMode;
 
-/// A pass mentions a stall of this length. Ordinary failovers are shorter.
-const NOTABLE_STALL_US: u64 = 5_000_000;
+/// A pass mentions an outage of this length. Ordinary failovers are shorter.
+const NOTABLE_OUTAGE_US: u64 = 5_000_000;
 /// The number of panics that get a note each. JSON has all.
 const MAX_PANICS: usize = 3;
 /// An error that fewer operations met is not called dominant.
@@ -19,11 +19,11 @@ const MIN_DOMINANT_ERRORS: u64 = 3;
 /// The facts that qualify or explain the verdict, without having decided it. `shown` are the client errors that the
 /// report prints in any case.
 pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
-    let stall = unchecked_stall(result);
+    let outage = unchecked_outage(result);
     let error = dominant_error(result, shown)
-        .filter(|_| result.verdict != Verdict::Pass || stall.is_some());
+        .filter(|_| result.verdict != Verdict::Pass || outage.is_some());
     let notes = [
-        stall,
+        outage,
         error,
         events(result),
         uncompared_replicas(result),
@@ -96,14 +96,19 @@ fn withdrawn_violation(check: &CheckResult) -> Option<String> {
     ))
 }
 
-/// The distinct reasons of the inconclusive checks. A run that violated only what its plan expects needs no remedy.
+/// The distinct reasons of the inconclusive checks. A run that violated only what its plan expects needs no remedy. Nor does a
+/// check that is undecided because the system did not come back: advice on the test would point away from that violation.
 pub(super) fn remedies(result: &RunResult) -> BTreeSet<ReasonCode> {
-    let checks = if result.expected {
-        &[][..]
-    } else {
-        &result.checks
-    };
-    checks.iter().filter_map(CheckResult::reason).collect()
+    if result.expected {
+        return BTreeSet::new();
+    }
+    let mut violated = result.violated().map(CheckId::named);
+    let has_lost_service = result.verdict == Verdict::Violated
+        && violated.any(|id| matches!(id, CheckId::Settled | CheckId::NodesAlive));
+    let reasons = result.checks.iter().filter_map(CheckResult::reason);
+    reasons
+        .filter(|reason| !(has_lost_service && reason.follows_from_lost_service()))
+        .collect()
 }
 
 /// Servers that forward reads to their leader hide a corrupt follower.
@@ -136,14 +141,14 @@ fn events(result: &RunResult) -> Option<String> {
         .then(|| format!("events: {}", reached.join(", ")))
 }
 
-/// The note on long stalls that no limit covers.
-fn unchecked_stall(result: &RunResult) -> Option<String> {
+/// The note on long outages that no limit covers.
+fn unchecked_outage(result: &RunResult) -> Option<String> {
     let (length_us, at_us) = (
         result.traffic.longest_gap_us?,
         result.traffic.longest_gap_at_us?,
     );
     let last = result.windows.iter().rfind(|it| {
-        it.owed && it.from_us > at_us && it.to_us.saturating_sub(it.from_us) >= NOTABLE_STALL_US
+        it.owed && it.from_us > at_us && it.to_us.saturating_sub(it.from_us) >= NOTABLE_OUTAGE_US
     });
     let last = last.map_or_else(String::new, |it| {
         format!(
@@ -153,9 +158,9 @@ fn unchecked_stall(result: &RunResult) -> Option<String> {
         )
     });
     let is_unchecked = result.servers > 0 && result.check(CheckId::Unavailable).is_none();
-    (result.verdict == Verdict::Pass && is_unchecked && length_us >= NOTABLE_STALL_US).then(|| {
+    (result.verdict == Verdict::Pass && is_unchecked && length_us >= NOTABLE_OUTAGE_US).then(|| {
         format!(
-            "note: nothing was acknowledged for {} from {} on{last}, although a quorum was available; \
+            "note: nothing was acknowledged for {} from {} on{last}, and no fault excuses that; \
              `expect: {{unavailable: {{max: 3s}}}}` sets a limit",
             time(length_us),
             timestamp(at_us)
@@ -202,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pass_mentions_a_long_stall() {
+    fn a_pass_mentions_a_long_outage() {
         let mut result = result(Verdict::Pass);
         result.traffic.longest_gap_at_us = Some(0);
         result.traffic.longest_gap_us = Some(2_000_000);

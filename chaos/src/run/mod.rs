@@ -442,7 +442,13 @@ impl Run<'_> {
     fn phase_at(&mut self, at: Duration, phase: Phase, until: Duration) {
         let at_us = micros(at);
         (self.sink)(Line::Phase { at_us, phase });
-        (self.progress)(Progress::Phase { at, phase, until });
+        let label = progress::phase_label(phase, self.plan);
+        (self.progress)(Progress::Phase {
+            at,
+            phase,
+            label,
+            until,
+        });
     }
 
     /// Polls, and aborts the run if a stop was requested.

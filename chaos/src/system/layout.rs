@@ -20,15 +20,20 @@ pub struct Group {
     /// The number of servers that may fail at a time while the group keeps working.
     pub tolerates: usize,
     pub serves_clients: bool,
-    /// Whether a probe can name the group's leader.
+    /// Whether a query can name the group's leader.
     pub has_leader: bool,
-    /// Whether a probe reports the replication progress of its servers.
+    /// Whether a query reports the replication progress of its servers.
     pub has_position: bool,
 }
 
 impl Group {
     pub fn contains(&self, server: &str) -> bool {
         self.servers.iter().any(|member| member == server)
+    }
+
+    /// Whether the group survives the loss of a minority. A single server has no quorum, nor has a role that needs just any one of two.
+    pub(crate) fn has_quorum(&self) -> bool {
+        self.tolerates > 0 && 2 * self.tolerates < self.servers.len()
     }
 }
 
@@ -45,7 +50,7 @@ pub struct Layout {
     pub services: Vec<(String, String)>,
     /// Whether the description declares roles, shards or a tolerance. Otherwise all servers form one majority quorum.
     pub is_structured: bool,
-    /// Whether a probe can name the leader of a key.
+    /// Whether a query can name the leader of a key.
     pub has_key_leaders: bool,
 }
 
@@ -72,6 +77,11 @@ impl Layout {
         let roles = self.roles.iter();
         let sharded = roles.filter(|role| !self.groups.contains(role));
         self.groups.iter().chain(sharded)
+    }
+
+    /// Whether every group has a quorum, so that reports can explain the system's availability by quorums.
+    pub(crate) fn is_quorum_system(&self) -> bool {
+        self.groups.iter().all(Group::has_quorum)
     }
 
     /// Whether no group has more unhealthy servers than it tolerates.
@@ -237,7 +247,7 @@ impl Description {
 
     fn group(&self, role: &Role, servers: &[String]) -> Group {
         let minority = servers.len().saturating_sub(1) / 2;
-        // The system's own probe names one leader, which says nothing about the other shards.
+        // The system's own query names one leader, which says nothing about the other shards.
         let shares_leader = self.leader.is_some() && role.shard_size.is_none() && !role.is_internal;
         Group {
             name: role.name.clone(),

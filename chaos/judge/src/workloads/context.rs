@@ -213,6 +213,7 @@ impl<'a> Context<'a> {
         let name = match operation.function {
             _ if self.is_removal(operation) => "remove",
             _ if is_delete => "delete",
+            OpKind::Run => "command",
             function => function.as_str(),
         };
         let mut text = name.to_owned();
@@ -223,6 +224,7 @@ impl<'a> Context<'a> {
         let reads = operation.function.returns_value();
         let value = || self.format_value(operation.value);
         match (reads, operation.outcome) {
+            _ if operation.function == OpKind::Run => {}
             _ if is_delete || (self.model == Model::Mutex && operation.value.is_null()) => {}
             (true, Outcome::Ok) if operation.value.is_null() => text.push_str(" → nothing"),
             (true, Outcome::Ok) => text.push_str(&format!(" → {}", value())),

@@ -10,6 +10,7 @@ use crate::explore::{SCREENING, mentions_protocol};
 use paxosctl_engine::report::table::{ReportTable, Tone};
 use paxosctl_engine::report::text::{count, grouped};
 use paxosctl_engine::saved::result::{CheckId, Verdict};
+use paxosctl_engine::workload::Model;
 
 use super::coverage::row;
 
@@ -72,22 +73,21 @@ impl Exploration {
                 )
             }));
         }
-        lines.push((
-            "leader changes",
-            activity
-                .leader_changes
-                .map_or("unknown without a `leader` probe".to_owned(), grouped),
-        ));
+        // An application need have neither a leader nor replicas.
+        let is_application = self.workloads.contains_key(Model::Commands.as_str());
+        let unless_application = |text: &str| (!is_application).then(|| text.to_owned());
+        let changes = activity.leader_changes.map(grouped);
+        let changes = changes.or_else(|| unless_application("unknown without a `leader` query"));
+        lines.extend(changes.map(|changes| ("leader changes", changes)));
         let comparison = [CheckId::Converged, CheckId::Convergence]
             .iter()
             .find_map(|check| self.checks.get(check.name()));
-        lines.push((
-            "replicas' states",
-            comparison.map_or(
-                "not compared; that takes a `digest`, and a run that settles".to_owned(),
-                |it| format!("compared in {}", count(it.runs, "run")),
-            ),
-        ));
+        let states = comparison
+            .map(|check| format!("compared in {}", count(check.runs, "run")))
+            .or_else(|| {
+                unless_application("not compared; that takes a `digest`, and a run that settles")
+            });
+        lines.extend(states.map(|states| ("replicas' states", states)));
         let named = activity.named.iter().map(|(name, it)| match it.runs {
             0 if it.needs_simulation => format!("{name} (needs --sim)"),
             0 => format!("{name} (never)"),

@@ -80,7 +80,7 @@ reasons! {
     CommandUndecided "command-undecided" Possible "A check command was cut short, exited with a code that `violates` does not list, skipped all its tests, or was not run."
         "Read the quoted output. Raise the check's `timeout`, or `settle` for a driver or a server that was still recovering. Tests that skip themselves may lack a variable: pass it with `env`. If faults kill drivers, check with `eventually_`.";
     CommandFlaky "command-flaky" Possible "A check command failed, and then succeeded, but never five times in a row."
-        "Let the check examine all data and every replica, not a sample. Raise `settle` if the system was still catching up.";
+        "Let the check examine all data and every server, not a sample. Raise `settle` if the system was still catching up.";
     CheckNotRepeatable "check-not-repeatable" Excluded "A check command failed and wrote to the system, so its retries may have seen other data."
         "Remove the check's teardown, since every run has a new cluster, or give the check `retry: false`.";
     NoChecks "no-checks" Excluded "Load commands ran, but no check command and no assertion judged the result."
@@ -155,6 +155,28 @@ impl ReasonCode {
 
     pub(crate) fn overload(self) -> Overload {
         REASONS[self as usize].4
+    }
+
+    /// Whether a system that has stopped serving causes this reason, however correct the test is.
+    pub(crate) fn follows_from_lost_service(self) -> bool {
+        use ReasonCode::*;
+        let of_traffic = [
+            LoadIneffective,
+            NoTraffic,
+            NoTrafficAtFault,
+            TooManyErrors,
+            WritesStalled,
+            OutageUnclear,
+        ];
+        let of_ending = [
+            CommandUndecided,
+            FinalReads,
+            KeysUnread,
+            NoDataAcrossFault,
+            StillConverging,
+            DigestMissing,
+        ];
+        of_traffic.contains(&self) || of_ending.contains(&self)
     }
 
     /// The line that reports print under the verdict.

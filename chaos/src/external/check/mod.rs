@@ -64,7 +64,9 @@ use crate::saved::history::HistoryEnding;
 use crate::saved::result::ReasonCode::{
     FailedFast, FinalReads, KeysUnread, TooManyErrors, WritesStalled,
 };
-use crate::saved::result::{CheckId, CheckResult, Conclusion, FaultRow, OpDamage, RunResult};
+use crate::saved::result::{
+    CheckId, CheckResult, Conclusion, FaultRow, OpDamage, Outcome, RunResult,
+};
 use crate::system::Claim;
 use crate::workload::{ModelExt, SessionState, Workload};
 
@@ -99,7 +101,7 @@ pub fn examine<'a>(context: &'a Context) -> Examination<'a> {
         let conclusion = Conclusion::Inconclusive(FailedFast);
         reports.push(CheckResult::new(CheckId::Settled, conclusion, reason.to_owned()).into());
     }
-    rows.notes = notes(context, first_limit, &reports);
+    rows.notes = notes(context, limits.first(), &reports);
     let mut gaps = gaps(context, &reports);
     let storage = storage::check(context, &reports);
     let storage_disturbance = storage.as_ref().and_then(storage::disturbance);
@@ -176,7 +178,7 @@ fn gaps(context: &Context, reports: &[CheckReport]) -> Vec<EvidenceGap> {
 
 fn notes(
     context: &Context,
-    first_limit: Option<&Evidence>,
+    first_limit: Option<&(Limit, Evidence)>,
     reports: &[CheckReport],
 ) -> Vec<String> {
     let mut notes = allowed_exits::notes(context);
@@ -199,7 +201,15 @@ fn notes(
     if !is_complete(context) {
         return notes;
     }
-    notes.extend(first_limit.and_then(|evidence| outages::unprobed_note(context, evidence)));
+    if let Some((limit, evidence)) = first_limit {
+        let mut holding = reports
+            .iter()
+            .filter(|report| report.outcome == Outcome::Holds);
+        if holding.any(|report| report.id() == CheckId::Unavailable) {
+            notes.extend(outages::excused_note(context, *limit, evidence));
+        }
+        notes.extend(outages::unprobed_note(context, evidence));
+    }
     notes.extend(convergence::untested_writes_note(context));
     notes.extend(load_services::notes(context));
     notes.extend(load_limits::refusals_note(context));

@@ -3,6 +3,7 @@
 use super::SyntheticRun;
 use super::outages::{run_of, summary};
 use crate::saved::record::{CommandSummary, CommandTally, CpuWait, LoadServices};
+use crate::saved::result::{CheckId, ReasonCode, Verdict};
 use crate::system::CommandRole;
 
 /// `history` has the faults, and the executions of a short load. Without those, the load is long.
@@ -123,4 +124,79 @@ fn a_long_load_has_the_counts_and_latencies_of_its_calls() {
     assert_eq!((latency.p50_us, latency.max_us), (5_000, 70_000));
     let outcomes = ["ack-latency-p50", "ack-latency-max"].map(|check| summary(&result, check));
     assert_eq!(outcomes, ["holds", "violated"]);
+}
+
+/// Like [`run`], for two web servers and s1, their cache.
+fn application(history: &str, calls: &str, cache: &str, expect: &str) -> SyntheticRun {
+    let mut run = run(history, calls, expect);
+    let text = format!(
+        "version: 1\nsystem: {{servers: {{start: kv, ready: {{tcp: 1}}}}, roles: {{cache: {{count: 1{cache}}}, web: {{count: 2}}}}, \
+         load: 'load {{web:1}}', checks: check}}\n\
+         traffic: [{{at: 0s, for: 12s, load: {{clients: 3}}}}]\nsettle: 4s\nexpect: {{{expect}}}"
+    );
+    run.plan =
+        crate::plan::parse("test.yaml".as_ref(), &text).unwrap_or_else(|errors| panic!("{errors}"));
+    run
+}
+
+const CACHE_OUTAGE: &str = "kill s1 2000..6000; load1 0..2000/100+5 run; load1 2000..6000/100+5 run!; load1 6000..12000/100+5 run";
+
+#[test]
+fn a_limit_that_holds_by_an_excuse_names_the_outage_the_role_and_tolerates() {
+    let excused = |limit: &str| {
+        let result = application(CACHE_OUTAGE, "", "", limit).check();
+        let evidence = &result.check(CheckId::Unavailable).unwrap().evidence;
+        assert!(!evidence.contains("no operation failed"), "{evidence}");
+        result
+            .notes
+            .into_iter()
+            .find(|note| note.contains("excused"))
+    };
+    let note = excused(OUTAGE.0).expect("a note");
+    for fact in [
+        "from 2.000 s to ",
+        "s1 of the role cache was not running",
+        "`tolerates` of the role cache",
+    ] {
+        assert!(note.contains(fact), "{note}");
+    }
+    assert_eq!(excused("unavailable: {max: 5s}"), None);
+}
+
+#[test]
+fn the_report_of_an_application_has_commands_and_no_quorum() {
+    for cache in ["", ", tolerates: 1"] {
+        let expect = format!("{}, {}", OUTAGE.0, ACKED.0);
+        let result = application(CACHE_OUTAGE, "", cache, &expect).check();
+        let outage = summary(&result, OUTAGE.1);
+        assert_eq!(
+            outage.starts_with("violated"),
+            !cache.is_empty(),
+            "{outage}"
+        );
+        let text = result.markdown();
+        assert!(text.contains("is command x by load1"), "{text}");
+        for word in ["quorum", "replica", "final read", "stall", "null"] {
+            assert!(!text.contains(word), "{word} in {text}");
+        }
+    }
+}
+
+#[test]
+fn a_check_that_a_lost_service_leaves_undecided_has_no_remedy() {
+    let history = "kill s1 2000..3000; load1 0..2000/100+5 run; load1 2000..12000/100+5 run!";
+    let mut run = application(history, "", "", "");
+    let commands = run.circumstances.commands.as_mut().unwrap();
+    (commands.recovery_us, commands.has_reached_system) = (Some((12_000_000, 16_000_000)), true);
+    (
+        commands.tallies[0].successes,
+        commands.tallies[0].has_final_success,
+    ) = (20, false);
+    let result = run.check();
+    assert_eq!(result.verdict, Verdict::Violated);
+    assert_eq!(
+        result.check(CheckId::Traffic).unwrap().reason(),
+        Some(ReasonCode::NoTrafficAtFault)
+    );
+    assert!(!result.markdown().contains("remedy"));
 }

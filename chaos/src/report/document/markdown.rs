@@ -97,8 +97,16 @@ impl MarkdownWriter {
     fn item(&mut self, level: usize, text: &str) {
         // An item that is indented beyond its list would be code.
         let depth = self.levels.partition_point(|&open| open < level);
-        let lines = Vec::from_iter(text.lines().map(escaped)).join("<br>");
-        if self.add(&format!("{}- {lines}\n", "  ".repeat(depth))) {
+        let (indent, mut lines) = ("  ".repeat(depth), text.lines());
+        let mut item = format!("{indent}- {}\n", escaped(lines.next().unwrap_or_default()));
+        // Further lines quote a program's output, such as a traceback.
+        let output = Vec::from_iter(lines.map(sanitize));
+        if !output.is_empty() {
+            let block = code_block("text", &output.join("\n"));
+            let lines = block.trim_end().lines();
+            item.extend(lines.map(|line| format!("{indent}  {line}\n")));
+        }
+        if self.add(&item) {
             self.levels.truncate(depth);
             self.levels.push(level);
         }
@@ -147,9 +155,9 @@ impl MarkdownWriter {
 
     pub fn finish(mut self) -> String {
         if self.omitted > 0 {
-            let parts = count(self.omitted as u64, "part");
+            let items = count(self.omitted as u64, "item");
             self.text +=
-                &format!("Omitted for size: {parts}. Each run's report.html has everything.\n\n");
+                &format!("Omitted for size: {items}. Each run's report.html has everything.\n\n");
         }
         self.text
     }

@@ -46,6 +46,20 @@ fn no_text_is_markup_and_no_cell_ends_early() {
 }
 
 #[test]
+fn quoted_output_is_a_code_block_in_its_item() {
+    let mut result = every_outcome();
+    let mut violations = result
+        .checks
+        .iter_mut()
+        .flat_map(|check| &mut check.violations);
+    violations.next().expect("a violation").message =
+        "tests failed\n| def test_a\n| ```".to_owned();
+    let text = result.markdown();
+    let item = "  - example: tests failed\n    ````text\n    | def test_a\n    | ```\n    ````\n";
+    assert!(text.contains(item) && !text.contains("<br>"), "{text}");
+}
+
+#[test]
 fn a_command_cannot_end_its_block() {
     let mut result = result(&passing());
     result.command = "paxosctl run ```\n# x".to_string();
