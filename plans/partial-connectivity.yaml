@@ -1,5 +1,5 @@
 # Partial partitions: chain, quorum loss and one-way.
-# Naive Paxos livelocks or stalls under them ("Omni-Paxos: Breaking the Barriers of Partial
+# Naive Paxos livelocks or blocks under them ("Omni-Paxos: Breaking the Barriers of Partial
 # Connectivity", EuroSys 2023):
 #   chain        s1 and s5 cannot reach each other, but reach all others: leadership must not flap
 #   quorum loss  only s3 reaches all servers: the leader is up, but has lost its majority

@@ -260,7 +260,7 @@ fn shards_merge_into_one_verdict() {
     let message = merge(&["parts"], 0);
     assert!(message.contains("10 of 10 passed"), "{message}");
     let message = merge(&["parts/1", "parts/3"], 4);
-    assert!(message.contains("1 shard missing: 2/3"), "{message}");
+    assert!(message.contains("1 part missing: 2/3"), "{message}");
     merge(&["parts/1", "parts/1"], 2);
 
     let bad = ["run", "--sim", "bad.yaml", "--no-shrink", "--seed", "3"];
@@ -335,7 +335,7 @@ fn each_ci_template_runs_its_own_shard() {
         );
         let page = fs::read_to_string(workdir.path().join("night.html")).expect(file);
         assert!(
-            page.contains("2 of 2 passed") && page.contains("3 shards missing"),
+            page.contains("2 of 2 passed") && page.contains("3 parts missing"),
             "{page}"
         );
     }
@@ -394,7 +394,7 @@ fn shards_with_different_options_are_not_merged_silently() {
         let merged = workdir.run(&["report", "merge", "a", "b"]);
         merged.expect_code(4);
         let message = format!(
-            "a/series.json and b/series.json are not shards of one series: they differ in {difference}\n"
+            "a/series.json and b/series.json are not parts of one series: they differ in {difference}\n"
         );
         assert!(merged.stdout.contains(&message), "{}", merged.stdout);
     }

@@ -209,7 +209,7 @@ fn the_start_of_a_new_run_does_not_restore_a_deposed_leader() {
 }
 
 fn is_disputed(result: &Json) -> bool {
-    result["checks"].to_string().contains("probe disagreed")
+    result["checks"].to_string().contains("query disagreed")
 }
 
 #[apply(costly!)]

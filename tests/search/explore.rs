@@ -139,8 +139,8 @@ fn shards_merge_into_one_verdict_and_an_interruption_keeps_its_results() {
     );
     let merged = workdir.run(&["report", "merge", "out"]);
     let stdout = &merged.expect_code(4).stdout;
-    assert!(stdout.contains("1 shard missing: 2/2"), "{stdout}");
-    assert!(stdout.contains("shard 1/2 did not finish"), "{stdout}");
+    assert!(stdout.contains("1 part missing: 2/2"), "{stdout}");
+    assert!(stdout.contains("part 1/2 did not finish"), "{stdout}");
     assert!(!stdout.contains(" --shard 1/2"), "{stdout}");
 }
 

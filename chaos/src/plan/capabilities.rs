@@ -300,13 +300,13 @@ fn unsupported_selector(token: &str, system: &System) -> Option<(String, String)
         )),
         "leader" | "follower" | "followers" if description.leader.is_none() => Some((
             format!("cannot determine the leader of {name}"),
-            "name a server, such as s1 or random(1), or add a leader probe to the system \
+            "name a server, such as s1 or random(1), or add a leader query to the system \
              description: leader: {run: \"./kv leader {ip}\"}"
                 .to_owned(),
         )),
         "ahead" if description.position.is_none() => Some((
             format!("cannot determine the most up-to-date server of {name}"),
-            "name a server, or add a probe for replication progress to the system description: \
+            "name a server, or add a query for replication progress to the system description: \
              position: {run: \"./kv position {ip}\"}"
                 .to_owned(),
         )),

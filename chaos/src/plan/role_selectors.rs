@@ -17,7 +17,7 @@ use crate::system::{ALL_SERVERS, Group, Layout};
 use crate::units::ParseError;
 
 const KEY_PROBE_HINT: &str =
-    "use {key} in the leader probe of the system description: leader: {run: \"./kv leader {key}\"}";
+    "use {key} in the leader query of the system description: leader: {run: \"./kv leader {key}\"}";
 
 /// Parses a selector that refers to the layout; `None` if the text is no such selector.
 pub(super) fn parse(
@@ -99,20 +99,20 @@ fn pick_of(
 fn impossible(pick: Pick, group: &Group, layout: &Layout) -> Option<(String, String)> {
     let Group { name, role, .. } = group;
     let shard_size = layout.groups_in(name).map(|it| it.servers.len()).min()?;
-    let probe_hint = |key: &str| {
-        let mut probe = format!("{key}: {{run: \"./kv {key} {{ip}}\"}}");
+    let query_hint = |key: &str| {
+        let mut query = format!("{key}: {{run: \"./kv {key} {{ip}}\"}}");
         if role != ALL_SERVERS {
-            probe = format!("roles: {{{role}: {{{probe}}}}}");
+            query = format!("roles: {{{role}: {{{query}}}}}");
         }
-        format!("add a probe to the system description: {probe}")
+        format!("add a query to the system description: {query}")
     };
-    // Only a role can have a leader probe per shard.
+    // Only a role can have a leader query per shard.
     let is_sharded = layout.groups_in(name).any(|it| it.shard.is_some());
     let by_key = "name the shard by one of its keys: leader(KEY), follower(KEY) or followers(KEY)";
     let leader_hint = match (role == ALL_SERVERS && is_sharded, layout.has_key_leaders) {
         (true, true) => format!("in a system without roles, {by_key}"),
         (true, false) => format!("{KEY_PROBE_HINT}; then {by_key}"),
-        (false, _) => probe_hint("leader"),
+        (false, _) => query_hint("leader"),
     };
     match pick {
         Pick::Random(count) if !(1..=group.servers.len()).contains(&usize::from(count)) => Some((
@@ -127,7 +127,7 @@ fn impossible(pick: Pick, group: &Group, layout: &Layout) -> Option<(String, Str
         }
         Pick::Ahead if !group.has_position => Some((
             format!("cannot determine the most up-to-date server of {name}"),
-            probe_hint("position"),
+            query_hint("position"),
         )),
         Pick::Follower | Pick::Followers if shard_size < 2 => Some((
             format!("{name} has no followers"),

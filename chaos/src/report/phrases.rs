@@ -118,7 +118,7 @@ pub fn explain_violation(violation: &Violation) -> Vec<String> {
 const MAX_GAPS: usize = 5;
 
 /// Label of the longest gap, which excludes periods in which faults made every acknowledgement impossible.
-const LONGEST_GAP: &str = "longest stall";
+const LONGEST_GAP: &str = "longest outage";
 
 /// Lists the periods in which requests were pending but none was acknowledged, and whether one was due. The first line
 /// is a heading.
@@ -128,7 +128,7 @@ pub(crate) fn ack_gaps(windows: &[WindowRow]) -> Vec<String> {
     }
     let mut lines = vec!["periods of 500 ms or more without an acknowledgement:".to_owned()];
     lines.extend(windows.iter().take(MAX_GAPS).map(|window| {
-        let due = if window.owed { "a stall" } else { "excused" };
+        let due = if window.owed { "an outage" } else { "excused" };
         // The table of faults has their details.
         let faults = window.fault_ids();
         let during = match &faults[..] {

@@ -9,7 +9,7 @@ use crate::under_test::{DETECTION_LAG, LeaderStatus};
 
 #[derive(Debug)]
 pub(super) enum LeaderDoubt {
-    /// Two runs of the leader probe disagreed.
+    /// Two runs of the leader query disagreed.
     Disputed,
     /// The probe's votes for this restarted server were rejected.
     Restarted(String),
@@ -19,9 +19,9 @@ impl LeaderDoubt {
     /// The reason for omitting a fault that needed the leader. `when` is a clause that says at which time.
     pub fn explain(&self, when: &str) -> ResolveError {
         let doubt = match self {
-            LeaderDoubt::Disputed => "two runs of the leader probe disagreed".to_owned(),
+            LeaderDoubt::Disputed => "two runs of the leader query disagreed".to_owned(),
             LeaderDoubt::Restarted(server) => {
-                format!("{server} had restarted, and the leader probe cannot tell whether it led")
+                format!("{server} had restarted, and the leader query cannot tell whether it led")
             }
         };
         ResolveError(format!(

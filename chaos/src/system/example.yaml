@@ -68,8 +68,8 @@ servers:
 # roles:                                       # servers of different kinds, on top of `servers`
 #   meta: {count: 3, clients: false, start: "./kv-meta {meta:7001}", leader: {run: "./kv-meta leader {ip}"}}
 #   data: {count: 6, shard_size: 3, after: meta, once_ready: "./kv form {shard} {shard:7000}"}
-#   db: {use: postgres, count: 1}              # a part: another description; {db:5432} and {db.ip} name its servers
-#   # in a plan that paxosctl wrote, the roles of a part have part: {first: db}
+#   db: {use: postgres, count: 1}              # embeds another description; {db:5432} and {db.ip} name its servers
+#   # in a plan that paxosctl wrote, the roles of an embedded description have part: {first: db}
 # use: etcd                                    # start from another description, and merge these keys into it
 # lists: {voters: {each: "{ip}", members: true}}            # without the other servers that are removed
 # lists: {seeds: {each: "{ip}", of: data, per: shard}}      # the first server of each shard of `data`

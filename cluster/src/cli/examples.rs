@@ -53,11 +53,11 @@ watch # the running cluster
 watch .paxosctl/runs/latest # replay the most recent run
 report .paxosctl/runs/latest --verbose # all evidence
 report .paxosctl/runs/latest --report html=run.html # as a page
-report merge shards/* # one verdict for all shards
+report merge parts/* # one verdict for all parts
 shrink .paxosctl/runs/latest # minimize the most recent run
 keep search --name lost-write # save plans/lost-write.yaml
 coverage search --function restore # did it run?
-coverage shards --lcov all.lcov # merge and export
+coverage parts --lcov all.lcov # merge and export
 export .paxosctl/runs/latest --format edn -o run.edn # for Jepsen
 schema > result.schema.json # save the schema
 image pull redis:7 # from a registry

@@ -33,10 +33,10 @@ pub struct ExploreArgs {
     /// Number of concurrent runs [default: as many as the CPU and memory allow]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub jobs: Option<u16>,
-    /// Run only shard K of N of the search, such as 3/16 or auto/16, for `report merge`. All shards need the same --seed
+    /// Run only part K of N of the search, such as 3/16 or auto/16, for `report merge`. All parts need the same --seed
     #[arg(long, value_name = "K/N", requires_all = ["out", "seed"])]
     pub shard: Option<ShardArg>,
-    /// Go on from the earlier search, or the shards, in DIR: repeat its failing plans, then try the pairs of event and fault that have waited longest
+    /// Go on from the earlier search, or the parts, in DIR: repeat its failing plans, then try the pairs of event and fault that have waited longest
     #[arg(long = "continue", value_name = "DIR")]
     pub continues: Option<PathBuf>,
     /// End the search at its first finding

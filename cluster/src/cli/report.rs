@@ -7,9 +7,9 @@ use clap::{Arg, Args, Subcommand, ValueEnum};
 
 #[derive(Debug, Subcommand)]
 pub enum ReportCommand {
-    /// Merge the shards of a series (`run --shard`) into one verdict
+    /// Merge the parts of a series (`run --shard`) into one verdict
     Merge {
-        /// The --out directories of the shards
+        /// The --out directories of the parts
         #[arg(value_name = "DIR")]
         dirs: Vec<PathBuf>,
         /// Print JSON instead of text
@@ -18,7 +18,7 @@ pub enum ReportCommand {
         /// Write a report of the series, such as junit=night.xml; can be repeated
         #[arg(long = "report", value_name = "FORMAT[=FILE]", value_parser = ReportParser)]
         reports: Vec<Report>,
-        /// Compare with an earlier series, whose shards are in this directory
+        /// Compare with an earlier series, whose parts are in this directory
         #[arg(long, value_name = "DIR")]
         against: Option<PathBuf>,
     },

@@ -140,9 +140,9 @@ pub struct SeriesArgs {
     #[arg(long = "for", value_name = "TIME", value_parser = parse_duration,
           conflicts_with_all = ["runs", "shard", "dry_run", "keep"])]
     pub lasts: Option<Duration>,
-    /// Run only shard K of N, such as 3/16, and save failed runs and a summary for `report merge` in --out. All
-    /// shards need the same --seed. With auto/16, K is the job index in Slurm, Kubernetes, GitLab, CircleCI or
-    /// Buildkite, and the shard is saved in DIR/part-K; with auto, N is the job count
+    /// Run only part K of N, such as 3/16, and save failed runs and a summary for `report merge` in --out. All
+    /// parts need the same --seed. With auto/16, K is the job index in Slurm, Kubernetes, GitLab, CircleCI or
+    /// Buildkite, and the part is saved in DIR/part-K; with auto, N is the job count
     #[arg(long, value_name = "K/N", requires_all = ["out", "seed"], conflicts_with = "dry_run")]
     pub shard: Option<ShardArg>,
 }

@@ -1,10 +1,10 @@
-//! `--shard`: selects a shard of a series, explicitly or from the environment of a job scheduler or CI system.
+//! `--shard`: selects a part of a series, explicitly or from the environment of a job scheduler or CI system.
 
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// One of several equal shards of a series.
+/// One of several equal parts of a series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shard {
     /// 1-based.
@@ -15,7 +15,7 @@ pub struct Shard {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShardArg {
     pub shard: Shard,
-    /// Whether the shard came from the environment. All jobs then have the same command line, and so the same `--out`.
+    /// Whether the part came from the environment. All jobs then have the same command line, and so the same `--out`.
     pub is_auto: bool,
 }
 
@@ -24,7 +24,7 @@ pub struct ShardArg {
 enum IndexBase {
     Zero,
     One,
-    /// The user chooses the base, and a job that is retried alone cannot tell which. So job 0 runs the last shard, as
+    /// The user chooses the base, and a job that is retried alone cannot tell which. So job 0 runs the last part, as
     /// job N would.
     Either,
 }
@@ -93,7 +93,7 @@ fn from_job_env(
     let Some((name, count, base)) = scheduler else {
         let names = SCHEDULERS.map(|(index, ..)| index).join(", ");
         return Err(format!(
-            "cannot detect the shard: none of {names} is set; give it explicitly, such as 3/16"
+            "cannot detect the part: none of {names} is set; give it explicitly, such as 3/16"
         ));
     };
     let read = |name: &str| variable(name)?.trim().parse::<u32>().ok();
@@ -104,7 +104,7 @@ fn from_job_env(
             || (*count > 1 && read("SLURM_ARRAY_TASK_MAX").unwrap_or(index) <= *count)
     };
     let of = of.or(count.and_then(read).filter(is_total));
-    let of = of.ok_or("cannot detect the number of shards; give it explicitly, such as auto/16")?;
+    let of = of.ok_or("cannot detect the number of parts; give it explicitly, such as auto/16")?;
     let number = match base {
         IndexBase::Zero => index.saturating_add(1),
         IndexBase::Either if index == 0 => of,
@@ -113,7 +113,7 @@ fn from_job_env(
     match (1..=of).contains(&number) {
         true => Ok(Shard { number, of }),
         false => Err(format!(
-            "{name} is {index}, which is out of range for {of} shards"
+            "{name} is {index}, which is out of range for {of} parts"
         )),
     }
 }

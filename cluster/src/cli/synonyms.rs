@@ -51,7 +51,7 @@ pub(super) const COMMANDS: &[(&str, &str, &str)] = &[
     ("", "images", "`paxosctl image list` lists the cached images"),
     ("", "pull", "`paxosctl image pull IMAGE` pulls an image"),
     ("", "rmi", "`paxosctl image remove IMAGE` removes a cached image"),
-    ("", "merge", "`paxosctl report merge DIR...` merges the shards of a series"),
+    ("", "merge", "`paxosctl report merge DIR...` merges the parts of a series"),
     ("", "benchmark perf", "`paxosctl bench` runs the benchmarks"),
     ("", "version", "`paxosctl --version` prints the version"),
     ("plan", "ls", "`paxosctl plan list` lists the built-in plans"),

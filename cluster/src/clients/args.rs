@@ -35,7 +35,7 @@ unknown. Nothing that may have taken effect is retried. The operations depend on
   unique-ids    generate
   watch         send, read, poll with "value":{"watches":[{"id":1,"from":1}]}
 
-With --who-leads, --ready or --position, the client runs one probe instead.
+With --who-leads, --ready or --position, the client runs one query instead.
 Your own system needs a program with this line protocol, `speak http` if it has an HTTP API, or
 `speak command` if it has a command-line client.
 

@@ -33,7 +33,7 @@ pub fn report(args: ReportArgs) -> Result<Exit, Failure> {
         // A run directory may be named `merge`.
         Some(ReportCommand::Merge { .. }) if !Path::new("merge").exists() => {
             let usage =
-                "`report merge` needs the directories of the shards: `paxosctl report merge DIR…`";
+                "`report merge` needs the directories of the parts: `paxosctl report merge DIR…`";
             return Err(Failure::Usage(usage.into()));
         }
         _ => args.run_dir.unwrap_or_else(|| "merge".into()),

@@ -99,9 +99,9 @@ fn a_refused_login_ends_the_run_without_a_verdict() {
         ("  ready: {tcp: 6379}", "was denied access"),
         (
             "  ready: {tcp: 6379}\nleader: {speaks: redis}",
-            "the leader probe",
+            "the leader query",
         ),
-        ("  ready: {speaks: redis}", "the readiness probe of s1"),
+        ("  ready: {speaks: redis}", "the readiness request of s1"),
     ] {
         let workdir = Workdir::new();
         let clients = format!("clients: {{speaks: redis, user: ann, password: {PASSWORD}}}");

@@ -159,7 +159,7 @@ fn merged_shards_are_written_as_junit_and_markdown() {
         "{xml}"
     );
     assert!(xml.contains(r#"message="seen-by: 1 of 1 "#), "{xml}");
-    assert!(markdown.contains("1 shard missing: 2/2"), "{markdown}");
+    assert!(markdown.contains("1 part missing: 2/2"), "{markdown}");
     assert!(workdir.path().join("o/all.html").is_file());
 }
 

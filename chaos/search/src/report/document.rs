@@ -125,10 +125,7 @@ impl Exploration {
 
     fn facts(&self) -> Vec<String> {
         let mut facts = vec![self.system.clone(), format!("seed {}", self.seed)];
-        facts.extend(
-            self.shard
-                .map(|[number, of]| format!("shard {number}/{of}")),
-        );
+        facts.extend(self.shard.map(|[number, of]| format!("part {number}/{of}")));
         facts.push(count(self.runs.calibration + self.runs.search, "run"));
         facts.push(count(self.faults().1, "effective fault"));
         facts.push(count(self.violations().count() as u64, "finding"));

@@ -56,11 +56,12 @@ pub(super) fn check<'c>(context: &'c Context) -> CheckReport<'c> {
             .is_some_and(|span| span.to_us >= history.end_us)
     });
     let starting: Vec<String> = starting.map(|(server, _)| server.to_string()).collect();
-    let probe_of = |servers: &[String]| format!(": the readiness probe of {}", servers.join(", "));
+    let condition_of =
+        |servers: &[String]| format!(": the readiness condition of {}", servers.join(", "));
     let cause = match (&starting[..], &history.circumstances.unready[..]) {
         ([], []) => String::new(),
-        ([], unready) => probe_of(unready) + " does not pass",
-        (starting, _) => probe_of(starting) + " has not passed since the restart",
+        ([], unready) => condition_of(unready) + " is not met",
+        (starting, _) => condition_of(starting) + " has not been met since the restart",
     };
     let readiness = findings.untimed();
     match took_us {

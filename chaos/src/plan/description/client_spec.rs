@@ -81,7 +81,7 @@ pub(super) fn read_probe(
     let Some(port) = port else {
         let key = entry.name();
         let message = "`speaks: command` is only a client";
-        let help = format!("a probe is a command already: {key}: {{run: \"./program {{ip}}\"}}");
+        let help = format!("write the command itself: {key}: {{run: \"./program {{ip}}\"}}");
         reader.error(entry.key.span, message, help);
         return None;
     };
@@ -209,8 +209,8 @@ fn read_option(
     is_client: bool,
 ) -> Option<Vec<String>> {
     if protocol.access_keys().contains(&option) {
-        let message = format!("a probe has no `{option}` of its own");
-        let help = "set it under `clients`: probes use the clients' settings";
+        let message = format!("a query or readiness request has no `{option}` of its own");
+        let help = "set it under `clients`: both use the clients' settings";
         reader.error(entry.key.span, message, help);
         return None;
     }

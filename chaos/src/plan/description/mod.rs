@@ -283,7 +283,7 @@ fn launch_settings(
             server_spec::DEFAULT_READY_TIMEOUT,
         )),
         None => {
-            let help = "add a start command and a readiness probe: servers: {start: \"./kv \
+            let help = "add a start command and a readiness condition: servers: {start: \"./kv \
                         --listen {ip}:7000\", ready: {tcp: 7000}}";
             reader.error(start, "`servers` is missing", help);
             None

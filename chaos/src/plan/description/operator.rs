@@ -60,7 +60,7 @@ pub(super) fn operator_actions(
                 Some(SafeTarget::Leader | SafeTarget::Follower),
             ) => (
                 "adds a server, which is neither leader nor follower yet",
-                "write safe: any, so that `explore` grows the cluster",
+                "write safe: any, so that `explore` adds servers",
             ),
             (Some(Membership::Learner(_)), _)
                 if description.operator.promote_action().is_none() =>
@@ -79,7 +79,7 @@ pub(super) fn operator_actions(
                 "define an action with `membership: add`",
             ),
             (_, Some(SafeTarget::Leader | SafeTarget::Follower)) if !has_leader => (
-                "depends on the leader, but there is no leader probe",
+                "depends on the leader, but there is no leader query",
                 "add one: leader: {run: \"./kv leader {ip}\"}",
             ),
             _ => continue,

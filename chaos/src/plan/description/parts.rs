@@ -174,7 +174,9 @@ pub(super) fn embed_parts(
             part.wait_for(&awaited);
         }
         if let Some(sidecar) = part.conflicting_sidecar(description, &embedded) {
-            let message = format!("the part has a sidecar `{sidecar}`, and that name is taken");
+            let message = format!(
+                "the embedded description has a sidecar `{sidecar}`, and that name is taken"
+            );
             reader.error(entry.key.span, message, "rename one of the two");
         }
         embedded.push(part);
@@ -200,7 +202,7 @@ pub(super) fn part_marker(
     let keys = [&["first", "once_ready"][..], &client_access::ACCESS_KEYS].concat();
     let keys = reader.key_map(entry.value, "`part`", &keys)?;
     let Some(first) = keys.get("first") else {
-        let help = "to make the role a part, write use: postgres";
+        let help = "to embed a description as the role, write use: postgres";
         let message = "`first` is missing in `part`";
         reader.error(entry.key.span, message, help);
         return None;

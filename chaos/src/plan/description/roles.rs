@@ -81,7 +81,7 @@ pub(super) fn declare_roles<'a>(
             for role in part.roles.clone() {
                 if role.name != name && roles.value.value_of(&role.name).is_some() {
                     let message = format!(
-                        "the part has a role `{}`, and that name is taken",
+                        "the embedded description has a role `{}`, and that name is taken",
                         role.name
                     );
                     reader.error(entry.key.span, message, "rename the other role");

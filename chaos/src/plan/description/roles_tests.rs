@@ -51,7 +51,7 @@ pub(crate) fn uniform(keys: &str) -> String {
     format!(" {{servers: {{start: kv, ready: {{tcp: 1}}, {keys}}}, clients: {{run: client}}}}\n")
 }
 
-/// Like [`uniform`], with a leader probe per key.
+/// Like [`uniform`], with a leader query per key.
 pub(crate) fn keyed(keys: &str) -> String {
     uniform(keys).replace("clients:", "leader: {run: 'who {key}'}, clients:")
 }
@@ -290,12 +290,12 @@ fn hints_name_the_targets_of_keys() {
         (
             uniform(pairs),
             "leader of servers.2",
-            "use {key} in the leader probe",
+            "use {key} in the leader query",
         ),
         (
             uniform(pairs),
             "followers(k3)",
-            "use {key} in the leader probe",
+            "use {key} in the leader query",
         ),
         (
             keyed(pairs),

@@ -30,7 +30,7 @@ pub(super) const REQUIRED_KEYS: [(&str, &str); 2] = [
     ),
     (
         "ready",
-        "add a readiness probe: ready: {tcp: 7000}, {http: {port: 8080, path: /health}}, \
+        "add a readiness condition: ready: {tcp: 7000}, {http: {port: 8080, path: /health}}, \
          {prints: \"ready\"} or {run: \"./kv ping {ip}\"}",
     ),
 ];
@@ -243,7 +243,7 @@ fn readiness_probes(
     }
     if is_valid && all.is_empty() {
         let help = "write ready: {tcp: 7000}";
-        reader.error(entry.value.span, "`ready` has no probe", help);
+        reader.error(entry.value.span, "`ready` has no condition", help);
     }
     (is_valid && !all.is_empty()).then_some(all)
 }

@@ -161,7 +161,12 @@ fn errors_have_positions_and_suggestions() {
         ),
         ("{tcp: 7000}", "{tcp: 70000}", "5:16", "from 1 to 65535"),
         ("{tcp: 7000}", "7000", "5:10", "write ready: {tcp: 7000}"),
-        ("  ready: {tcp: 7000}\n", "", "3:1", "add a readiness probe"),
+        (
+            "  ready: {tcp: 7000}\n",
+            "",
+            "3:1",
+            "add a readiness condition",
+        ),
         ("{tcp: 7000}", "{}", "5:3", "write ready: {tcp: 7000}"),
         (
             "{tcp: 7000}",

@@ -99,7 +99,7 @@ fn read_members(
     let (problem, help) = if description.layout(servers).is_structured {
         (
             "has roles, shards or `tolerates`",
-            "only a cluster that is one majority quorum can grow; remove the key",
+            "servers can be added only to a cluster that is one majority quorum; remove the key",
         )
     } else if !description.operator.can_add() {
         (

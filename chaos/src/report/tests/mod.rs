@@ -342,7 +342,7 @@ fn ack_gap_is_reported_with_its_reason() {
     let text = result.tables(wide);
     for line in [
         "periods of 500 ms or more without an acknowledgement:",
-        "  1.000 s to 1.700 s, during f1: a stall, a quorum was available",
+        "  1.000 s to 1.700 s, during f1: an outage, a quorum was available",
         "  3.000 s to 3.700 s, during f1: excused, no quorum was available",
     ] {
         assert!(text.contains(line), "{line} is missing in\n{text}");

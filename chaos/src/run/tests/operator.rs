@@ -526,7 +526,7 @@ fn actions_survive_emission_and_storage() {
 fn contradictory_actions_are_rejected() {
     for (from, to, error) in [
         ("safe: any", "safe: true", "not a value of `safe`"),
-        ("safe: any", "safe: leader", "no leader probe"),
+        ("safe: any", "safe: leader", "no leader query"),
         ("safe: any", "role: data", "unknown role"),
         ("safe: any", "wipe: true", "needs `membership: add`"),
         ("safe: any", "membership: add", "second action"),

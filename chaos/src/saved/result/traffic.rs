@@ -28,7 +28,7 @@ pub struct TrafficSummary {
     #[serde(default, skip_serializing_if = "is_zero")]
     pub probe_acked: u64,
     pub latency: Option<Latency>,
-    /// The longest stall: the longest period without an acknowledgement while one was required.
+    /// The longest outage: the longest period without an acknowledgement while one was required.
     pub longest_gap_us: Option<u64>,
     /// The start of that period.
     pub longest_gap_at_us: Option<u64>,

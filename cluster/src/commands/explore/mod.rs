@@ -60,7 +60,7 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     checked.map_err(Failure::invalid_plan)?;
 
     report::check_writable(&args.reports)?;
-    // It may be an earlier attempt of this shard, which is about to be set aside.
+    // It may be an earlier attempt of this part, which is about to be set aside.
     let earlier = args.continues.as_deref().map(ledger::read);
     let dir = output_dir(args, &explorer.report().system, seed)?;
     let report = explorer.report_mut();
@@ -78,7 +78,7 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
         let effect = if ledgers.is_empty() {
             "starts afresh"
         } else {
-            "goes on without one shard's ledger"
+            "goes on without one part's ledger"
         };
         for problem in problems {
             report.add_note(format!("the search {effect}, because {problem}"));

@@ -139,8 +139,8 @@ pub(in crate::commands) fn read(dir: &Path) -> Result<Option<Exploration>, Failu
     Ok(Some(exploration))
 }
 
-/// Gives one verdict over the shards of an exploration; `None` if the directories hold none. A missing or unfinished
-/// shard makes it inconclusive.
+/// Gives one verdict over the parts of an exploration; `None` if the directories hold none. A missing or unfinished
+/// part makes it inconclusive.
 ///
 /// # Errors
 /// The directories hold different explorations or other results, or a report cannot be written.
@@ -174,7 +174,7 @@ pub(in crate::commands) fn merge(
     for shard in found.into_iter().flatten() {
         if identity(&shard) != identity(&first) {
             return Err(Failure::Usage(format!(
-                "{} and {} are not shards of one exploration: they differ in the system, the seed, the options or the number of shards",
+                "{} and {} are not parts of one exploration: they differ in the system, the seed, the options or the number of parts",
                 first.dir, shard.dir
             )));
         }
@@ -184,7 +184,7 @@ pub(in crate::commands) fn merge(
         );
         if let Some(other) = shards.insert(number, shard) {
             let (other, of) = (other.dir, shard_count(&first));
-            let reason = format!("{other} and {dir} are the same shard, {number}/{of}");
+            let reason = format!("{other} and {dir} are the same part, {number}/{of}");
             return Err(Failure::Usage(reason));
         }
     }
@@ -210,8 +210,8 @@ fn combine(shards: BTreeMap<u32, Exploration>, of: u32) -> Exploration {
     let missing: Vec<String> = missing.map(|number| format!("{number}/{of}")).collect();
     let mut omissions = Vec::new();
     if !missing.is_empty() {
-        let shards = count(missing.len(), "shard");
-        omissions.push(format!("{shards} missing: {}", missing.join(", ")));
+        let parts = count(missing.len(), "part");
+        omissions.push(format!("{parts} missing: {}", missing.join(", ")));
     }
     let mut ending = Ending::Complete;
     let mut merged: Option<Exploration> = None;
@@ -219,7 +219,7 @@ fn combine(shards: BTreeMap<u32, Exploration>, of: u32) -> Exploration {
         match shard.ending {
             Ending::Complete => {}
             Ending::CouldNotRun => ending = Ending::CouldNotRun,
-            _ => omissions.push(format!("shard {number}/{of} did not finish")),
+            _ => omissions.push(format!("part {number}/{of} did not finish")),
         }
         paxosctl_search::explore::inline_dir(&mut shard);
         match &mut merged {

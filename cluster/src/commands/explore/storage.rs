@@ -158,7 +158,7 @@ pub(super) fn remove(dir: &Path) {
     }
 }
 
-/// Sets aside an earlier attempt of a shard, which CI systems and schedulers retry with the same command.
+/// Sets aside an earlier attempt of a part, which CI systems and schedulers retry with the same command.
 ///
 /// # Errors
 /// The files cannot be moved.
@@ -179,7 +179,7 @@ pub(super) fn supersede(dir: &Path) -> Result<(), Failure> {
         }
     }
     note(&format!(
-        "the earlier result of this shard no longer counts; it is now in {}",
+        "the earlier result of this part no longer counts; it is now in {}",
         aside.display()
     ));
     Ok(())

@@ -1,4 +1,4 @@
-//! Sharded series: the summary file of one shard, and the merged verdict over all shards.
+//! Sharded series: the summary file of one part, and the merged verdict over all parts.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -32,11 +32,11 @@ use crate::state::output_dir::{OutputDir, SHARD};
 
 /// Written next to the saved runs.
 const SUMMARY_FILE: &str = "series.json";
-/// New name of a [`SUMMARY_FILE`] whose shard was retried and could not start.
+/// New name of a [`SUMMARY_FILE`] whose part was retried and could not start.
 const SUPERSEDED_FILE: &str = "series.superseded.json";
 const FORMAT_VERSION: u32 = 1;
 
-/// Contents of a shard's summary file.
+/// Contents of a part's summary file.
 #[derive(Debug, Serialize, Deserialize)]
 struct ShardSummary {
     format: u32,
@@ -49,7 +49,7 @@ struct ShardSummary {
     required_events: RequiredEvents,
 }
 
-/// Identifies the whole series that the shards belong to.
+/// Identifies the whole series that the parts belong to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct SeriesSpec {
     plans: Vec<PlanFingerprint>,
@@ -128,7 +128,7 @@ impl ShardSummary {
         }
     }
 
-    /// The settings that differ from another shard's, each with both values.
+    /// The settings that differ from another part's, each with both values.
     fn differences(&self, other: &ShardSummary) -> Vec<String> {
         let (ours, theirs) = (&self.series, &other.series);
         let mut found = Vec::new();
@@ -151,7 +151,7 @@ impl ShardSummary {
         };
         compare("the plans", [ours, theirs].map(names));
         compare(
-            "the number of shards",
+            "the number of parts",
             [self, other].map(|summary| summary.shard.of.to_string()),
         );
         compare(
@@ -215,7 +215,7 @@ impl ShardSummary {
     }
 }
 
-/// Saves the results so far, if the request is a shard with an output directory.
+/// Saves the results so far, if the request is a part with an output directory.
 ///
 /// # Errors
 /// The file cannot be written.
@@ -245,7 +245,7 @@ pub(super) fn supersede(dir: &Path) {
     let (from, to) = (dir.join(SUMMARY_FILE), dir.join(SUPERSEDED_FILE));
     match fs::rename(&from, &to) {
         Ok(()) => note(&format!(
-            "the earlier result of this shard no longer counts; it is now {}",
+            "the earlier result of this part no longer counts; it is now {}",
             to.display()
         )),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -275,12 +275,12 @@ pub(in crate::commands) fn files(dirs: &[PathBuf]) -> Result<Vec<PathBuf>, Failu
     Ok(files)
 }
 
-/// The merged results of all shards.
+/// The merged results of all parts.
 #[derive(Debug, Default, Serialize)]
 struct MergedShards {
-    /// Missing shards, such as `3/16`.
+    /// Missing parts, such as `3/16`.
     missing: Vec<String>,
-    /// Reasons that shards with a common plan do not belong to one series, one sentence each.
+    /// Reasons that parts with a common plan do not belong to one series, one sentence each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     mismatches: Vec<String>,
     not_made: usize,
@@ -295,7 +295,7 @@ impl MergedShards {
         let mut omissions = self.mismatches.clone();
         omissions.extend(self.required_events.missing());
         if !self.missing.is_empty() {
-            let parts = count(self.missing.len(), "shard");
+            let parts = count(self.missing.len(), "part");
             omissions.push(format!("{parts} missing: {}", self.missing.join(", ")));
         }
         if self.not_made > 0 {
@@ -305,7 +305,7 @@ impl MergedShards {
     }
 }
 
-/// The shards found of one series, by number.
+/// The parts found of one series, by number.
 type ShardsByNumber = BTreeMap<u32, (PathBuf, ShardSummary)>;
 
 /// Compares each incomplete series with the first other series that has one of its plans.
@@ -325,7 +325,7 @@ fn mismatches<'a>(series: impl Iterator<Item = &'a ShardsByNumber>) -> Vec<Strin
             let [one, another] =
                 [other_path, path].map(|path| sanitize(&path.display().to_string()));
             found.push(format!(
-                "{one} and {another} are not shards of one series: they differ in {}",
+                "{one} and {another} are not parts of one series: they differ in {}",
                 other.differences(summary).join(", ")
             ));
         }
@@ -334,7 +334,7 @@ fn mismatches<'a>(series: impl Iterator<Item = &'a ShardsByNumber>) -> Vec<Strin
 }
 
 fn read_all(dirs: &[PathBuf]) -> Result<MergedShards, Failure> {
-    // Keyed by series and shard count.
+    // Keyed by series and part count.
     let mut all: BTreeMap<(SeriesSpec, u32), ShardsByNumber> = BTreeMap::new();
     for path in files(dirs)? {
         let summary = ShardSummary::read(&path)?;
@@ -343,7 +343,7 @@ fn read_all(dirs: &[PathBuf]) -> Result<MergedShards, Failure> {
             .or_default();
         if let Some((other, _)) = parts.get(&summary.shard.number) {
             return Err(Failure::Usage(format!(
-                "{} and {} are the same shard, {}/{}",
+                "{} and {} are the same part, {}/{}",
                 other.display(),
                 path.display(),
                 summary.shard.number,
@@ -370,11 +370,11 @@ fn read_all(dirs: &[PathBuf]) -> Result<MergedShards, Failure> {
     Ok(merged)
 }
 
-/// Gives one verdict over the shards of one or more series. A missing shard counts as inconclusive. Changes from the
+/// Gives one verdict over the parts of one or more series. A missing part counts as inconclusive. Changes from the
 /// baseline series in `against` are reported, but do not affect the verdict.
 ///
 /// # Errors
-/// A directory contains no shard, a shard occurs twice, or a report cannot be written.
+/// A directory contains no part, a part occurs twice, or a report cannot be written.
 pub fn merge(
     dirs: &[PathBuf],
     requested: &[Report],

@@ -272,7 +272,7 @@ fn require_leader(reader: &mut Reader, entry: RawEntry, system: Option<&System>)
     if known.is_some_and(|known| known.leader.is_none()) {
         let message = "cannot determine this system's leader";
         let help =
-            "add a leader probe to the system description: leader: {run: \"./kv leader {ip}\"}";
+            "add a leader query to the system description: leader: {run: \"./kv leader {ip}\"}";
         reader.error(entry.key.span, message, help);
     }
 }

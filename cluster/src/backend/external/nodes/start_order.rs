@@ -267,7 +267,7 @@ impl Startup {
                         if probe.is_refused()
                             && sidecars.all(|it| it.is_ready() || !it.is_started())
                         {
-                            let what = format!("the readiness probe of {}", server.name);
+                            let what = format!("the readiness request of {}", server.name);
                             return Err(refused_probe(&what, &probe.last));
                         }
                         check_deadline(server, &probe.last, self.begun, &nodes.map)?;

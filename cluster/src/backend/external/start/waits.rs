@@ -160,7 +160,7 @@ impl ExternalBackend {
                 return Ok(());
             };
             if is_refusal(last) {
-                return Err(refused_probe("the leader probe", last));
+                return Err(refused_probe("the leader query", last));
             }
             progress.report_if_due(|| vec![NotReadyInfo::new("a leader", last)]);
             if monotonic() > deadline {
@@ -228,7 +228,7 @@ impl ExternalBackend {
         }
         self.leaders
             .end_probe(probe, &self.nodes, &mut self.journal);
-        Err("the probe was interrupted".to_owned())
+        Err("the leader query was interrupted".to_owned())
     }
 
     /// Learns which servers hold a replica, and the state that a server outside the cluster would keep. The command may disturb them, so it ends before the traffic begins.
