@@ -28,8 +28,18 @@ fn a_retry_that_charges_twice_is_found_minimized_and_kept() {
     workdir.write_file("check.sh", CHECK);
     workdir.write_file("start.yaml", "version: 1\nsystem: orders.yaml\n");
     let run = |line: &str| workdir.run(&Vec::from_iter(line.split(' ')));
-    run("explore start.yaml --seed 1 --for 2m --fail-fast --shrink-for 40s --out search")
-        .expect_code(1);
+    run("explore start.yaml --seed 1 --for 2m --fail-fast --no-shrink --out search").expect_code(1);
+    let read = |path: &str| {
+        std::fs::read_to_string(workdir.path().join("search").join(path)).expect("a saved file")
+    };
+    let search: serde_json::Value = serde_json::from_str(&read("exploration.json")).expect("JSON");
+    let saved = search["findings"][0]["runs"][0].as_str().expect("a run");
+    let pages = || ["report.html", &format!("{saved}/report.html")].map(read);
+    assert!(pages().iter().all(|page| page.contains("not yet known")));
+    run(&format!("shrink search/{saved} --for 40s")).expect_code(0);
+    for page in pages() {
+        assert!(page.contains("/minimized/report.html\"") && !page.contains("not yet known"));
+    }
     run("keep search --name twice --runs 6").expect_code(0);
     let kept = std::fs::read_to_string(workdir.path().join("plans/twice.yaml")).expect("a plan");
     assert!(kept.contains("`charged-once`"), "{kept}");

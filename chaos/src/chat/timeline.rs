@@ -34,6 +34,7 @@ pub fn timeline(context: &ChatContext, result: &RunResult) -> Timeline {
             .collect(),
         marks: marks(result, history.end_us),
         resources: Vec::new(),
+        failed_calls: Vec::new(),
     }
 }
 

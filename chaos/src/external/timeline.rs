@@ -39,6 +39,11 @@ pub fn timeline(context: &Context, result: &RunResult) -> Timeline {
         chosen: Vec::new(),
         marks: marks(result, history.end_us),
         resources: history.circumstances.resources.clone(),
+        failed_calls: (history.circumstances.calls.iter())
+            .flat_map(|log| log.iter())
+            .filter(|(kind, _)| !kind.outcome.is_success())
+            .map(|(kind, batch)| (kind.clone(), *batch))
+            .collect(),
     }
 }
 

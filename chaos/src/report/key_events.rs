@@ -1,7 +1,11 @@
 //! Selects the key events of a violated run: the faults, changes of leader and log lines around its gravest violation.
 
 mod earlier_response;
+#[cfg(test)]
+pub(super) mod tests;
+mod trail;
 
+use std::collections::HashSet;
 use std::ops::Range;
 use std::path::Path;
 
@@ -11,12 +15,14 @@ use super::logs::rank::{self, Course};
 use super::logs::{LogLine, Logs, Source};
 use super::table::Tone;
 use super::table::{injection_label, targets};
-use super::text::{count, fit, grouped, sanitize, timestamp};
+use super::text::{count, fit, grouped, sanitize, time, timestamp};
 use super::timeline::{Lane, Timeline};
 use crate::name::server_of;
+use crate::saved::record::CallOutcome;
 use crate::saved::result::{
     CheckId, CheckResult, Damage, FaultRow, KeyEvent, KeyEventKind, RunResult,
 };
+use trail::{Clue, FailedCall};
 
 /// The numbers of log lines, and of injections, leaders and exits each: in full, and in the short form.
 const LOG_LINES: (usize, usize) = (12, 6);
@@ -34,12 +40,22 @@ const FOCUS_TAIL_US: u64 = 2_000_000;
 impl RunResult {
     /// Fills in the key events of a violated run from the logs in its directory. Does nothing for other runs, or without logs.
     pub fn find_key_events(&mut self, run_dir: &Path, timeline: &Timeline) {
+        self.select_key_events(run_dir, &timeline.lanes, &timeline.failed_calls);
+    }
+
+    fn select_key_events(&mut self, run_dir: &Path, lanes: &[Lane], calls: &[FailedCall]) {
         let Some(&(check, damage)) = self.damages().first() else {
             return;
         };
-        let Some(logs) = Logs::read(run_dir, self) else {
+        let Some(mut logs) = Logs::read(run_dir, self) else {
             return;
         };
+        let is_command = check.id() == CheckId::Command;
+        let subjects = subjects(check);
+        if is_command {
+            // The report shows the command's output already.
+            logs.lines.retain(|line| !trail::is_quoted(line, &subjects));
+        }
         let fired: Vec<&FaultRow> = self.faults.iter().filter(|it| !it.never_fired()).collect();
         let span_us = check.violations.first().and_then(|it| it.interval_us());
         let span_us = span_us.unwrap_or((0, self.duration_us));
@@ -53,11 +69,18 @@ impl RunResult {
             span_us.0,
             wrong_us.map_or(span_us.1, |it| it.min(span_us.1)),
         );
-        let lanes = || timeline.lanes.iter();
-        let episodes: [Vec<Vec<KeyEvent>>; 3] = [
+        let clues = trail::follow(&subjects, &logs, calls, &fired);
+        // The time of a command's failure says little about its cause, so the clues replace the events near that time.
+        let explained = Vec::from_iter(clues.iter().filter(|clue| is_command && clue.is_explained));
+        let clue_period_us = period(&explained);
+        let mut episodes: [Vec<Vec<KeyEvent>>; 3] = [
             fired.iter().map(|row| injection(row)).collect(),
-            lanes().flat_map(elections).map(|it| vec![it]).collect(),
-            lanes().flat_map(exits).map(|it| vec![it]).collect(),
+            lanes
+                .iter()
+                .flat_map(elections)
+                .map(|it| vec![it])
+                .collect(),
+            lanes.iter().flat_map(exits).map(|it| vec![it]).collect(),
         ];
         let moments = episodes.iter().flatten().flatten();
         let mut moments_us: Vec<i64> = moments.map(|event| event.at_us as i64).collect();
@@ -69,17 +92,20 @@ impl RunResult {
             |it: &Source| damage.servers.iter().any(|node| server_of(node) == it.node);
         let course = Course {
             period_us: signed(first_fault_us.unwrap_or(0), self.duration_us),
-            focus_us: signed(
-                cause_us.unwrap_or(0),
+            focus_us: clue_period_us.clone().unwrap_or(signed(
+                if is_command { first_fault_us } else { cause_us }.unwrap_or(0),
                 span_us.1.saturating_add(FOCUS_TAIL_US),
-            ),
+            )),
             damage_us: span_us.0 as i64,
             moments_us,
             restarts_us: (logs.sources.iter())
-                .map(|it| restarts(it, timeline, &fired))
+                .map(|it| restarts(it, lanes, &fired))
                 .collect(),
             is_involved: logs.sources.iter().map(is_involved).collect(),
         };
+        if clue_period_us.is_some() {
+            episodes[0].clear();
+        }
         let nearest = episodes.into_iter().flat_map(|all| nearest(all, span_us));
         let mut events: Vec<KeyEvent> = nearest.collect();
         events.extend(
@@ -87,7 +113,10 @@ impl RunResult {
                 .first()
                 .map(|it| event(it.at_us, KeyEventKind::Fault, &it.fault, &it.summary())),
         );
-        events.extend(log_events(&logs, &course));
+        events.extend(log_events(&logs, &course, &clues, clue_period_us));
+        for new in clues.iter().flat_map(|clue| self.clue_events(clue, &logs)) {
+            replace(&mut events, new);
+        }
         if !events.is_empty() {
             // Damage to acknowledged writes has its own events.
             let example = check.violations.first().filter(|_| !damage.acknowledged);
@@ -95,8 +124,7 @@ impl RunResult {
                 .into_iter()
                 .flat_map(|it| earlier_response::events(it, &logs))
             {
-                events.retain(|old| (old.at_us, &old.text) != (new.at_us, &new.text));
-                events.push(new);
+                replace(&mut events, new);
             }
             let wrong = self.first_wrong_response();
             // Without acknowledged writes, the first violation mostly names the same response.
@@ -136,8 +164,104 @@ impl RunResult {
                 .for_each(|it| it.major = false);
         }
         events.sort_by_key(|event| event.at_us);
+        let is_suspect = |row: &&&FaultRow| explained.iter().any(|clue| clue.faults.contains(row));
+        let suspects = fired.iter().filter(is_suspect).map(|row| {
+            sanitize(&format!(
+                "{} ({})",
+                injection_label(row),
+                injection(row)[0].text
+            ))
+        });
+        let (suspects, property) = (Vec::from_iter(suspects), check.property.clone());
+        let check = self
+            .checks
+            .iter_mut()
+            .find(|check| check.property == property);
+        if let Some(damage) = check.and_then(|check| check.damage.as_mut())
+            && self.explanation.is_none()
+        {
+            damage.suspected_faults = suspects;
+        }
         self.key_events = events;
     }
+
+    /// A clue's faults, its failed call and its line.
+    fn clue_events(&self, clue: &Clue, logs: &Logs) -> Vec<KeyEvent> {
+        let call = clue.call.map(|(kind, batch)| {
+            let outcome = match kind.outcome {
+                CallOutcome::Unanswered => "ended without a response",
+                CallOutcome::Refused => "was refused",
+                _ => "failed",
+            };
+            let text = format!(
+                "the call `{}` to {} {outcome}{} after {}",
+                kind.name,
+                self.with_role(&kind.callee),
+                String::from_iter(kind.code.iter().map(|code| format!(" ({code})"))),
+                time(batch.latency_us())
+            );
+            event(batch.first_end_us, KeyEventKind::Call, &kind.caller, &text)
+        });
+        let faults = clue.faults.iter().flat_map(|row| injection(row));
+        faults
+            .chain(call)
+            .chain([log_event(logs, clue.line)])
+            .collect()
+    }
+
+    /// `s2 (app)`, or the bare name of a node without a role.
+    fn with_role(&self, node: &str) -> String {
+        let mut groups = self.groups.iter();
+        match groups.find(|group| group.servers.iter().any(|server| server == server_of(node))) {
+            Some(group) => format!("{node} ({})", sanitize(&group.name)),
+            None => node.to_owned(),
+        }
+    }
+
+    /// The key events as they are shown: each source has its role, and so has a fault's first mention of each server.
+    pub(super) fn shown_key_events(&self) -> Vec<KeyEvent> {
+        let mut events = self.key_events.clone();
+        for event in &mut events {
+            event.source = self.with_role(&event.source);
+            if event.kind == KeyEventKind::Fault {
+                let mut named = HashSet::new();
+                let words = event.text.split_inclusive([' ', ',', ':']).map(|word| {
+                    let name = word.trim_end_matches([' ', ',', ':']);
+                    if named.insert(name) {
+                        self.with_role(name) + &word[name.len()..]
+                    } else {
+                        word.to_owned()
+                    }
+                });
+                event.text = words.collect();
+            }
+        }
+        events
+    }
+}
+
+/// The lines of the first violation that may name an affected record. A command's headline quotes its last line, which comes first.
+fn subjects(check: &CheckResult) -> Vec<&str> {
+    let lines = (check.violations.iter().take(1)).flat_map(|first| first.message.lines());
+    if check.id() == CheckId::Command {
+        Vec::from_iter(lines.skip(1)).into_iter().rev().collect()
+    } else {
+        lines.take(1).collect()
+    }
+}
+
+/// The time from the first of the clues' calls to the last of their lines.
+fn period(clues: &[&Clue]) -> Option<Range<i64>> {
+    let calls = clues.iter().filter_map(|clue| clue.call);
+    let from_us = calls.map(|(_, batch)| batch.started_us).min()?;
+    let to_us = clues.iter().map(|clue| clue.line.at_us).max()?;
+    Some(from_us as i64..to_us + 1)
+}
+
+/// Adds an event in place of any earlier copy.
+fn replace(events: &mut Vec<KeyEvent>, new: KeyEvent) {
+    events.retain(|old| (old.at_us, &old.source, &old.text) != (new.at_us, &new.source, &new.text));
+    events.push(new);
 }
 
 fn signed(from_us: u64, to_us: u64) -> Range<i64> {
@@ -166,8 +290,21 @@ fn log_event(logs: &Logs, line: &LogLine) -> KeyEvent {
     }
 }
 
-fn log_events(logs: &Logs, course: &Course) -> Vec<KeyEvent> {
-    let picks = rank::best(logs, course, LOG_LINES.0);
+/// The most unusual lines, within `period_us` if there is one. A line like a clue's is left out: it is about another record.
+fn log_events(
+    logs: &Logs,
+    course: &Course,
+    clues: &[Clue],
+    period_us: Option<Range<i64>>,
+) -> Vec<KeyEvent> {
+    let mut picks = rank::best(logs, course, LOG_LINES.0);
+    picks.retain(|pick| {
+        let is_alike = |clue: &Clue| clue.line.message.template == pick.line.message.template;
+        !clues.iter().any(is_alike)
+            && period_us
+                .as_ref()
+                .is_none_or(|us| us.contains(&pick.line.at_us))
+    });
     let mut picks: Vec<_> = picks.into_iter().enumerate().collect();
     // Lines that share a timestamp keep their order in the log.
     picks.sort_by_key(|(_, pick)| std::ptr::from_ref(pick.line));
@@ -232,12 +369,9 @@ fn effects(effect: &str, servers: &[String]) -> Vec<String> {
 }
 
 fn elections(lane: &Lane) -> impl Iterator<Item = KeyEvent> {
-    let text = match &lane.role {
-        Some(role) => format!("is seen as the leader ({role})"),
-        None => "is seen as the leader".to_owned(),
-    };
+    let text = "is seen as the leader";
     let terms = lane.leads.iter();
-    terms.map(move |term| event(term.from_us, KeyEventKind::Leader, &lane.node, &text))
+    terms.map(move |term| event(term.from_us, KeyEventKind::Leader, &lane.node, text))
 }
 
 fn exits(lane: &Lane) -> impl Iterator<Item = KeyEvent> {
@@ -310,9 +444,9 @@ fn violation(check: &CheckResult, damage: &Damage) -> Vec<KeyEvent> {
 }
 
 /// The periods from the end of a source's process until its successor has started up.
-fn restarts(source: &Source, timeline: &Timeline, faults: &[&FaultRow]) -> Vec<Range<i64>> {
+fn restarts(source: &Source, lanes: &[Lane], faults: &[&FaultRow]) -> Vec<Range<i64>> {
     let mut periods = Vec::new();
-    if let Some(lane) = timeline.lanes.iter().find(|lane| lane.node == source.node) {
+    if let Some(lane) = lanes.iter().find(|lane| lane.node == source.node) {
         periods.extend(lane.up.windows(2).map(|lives| (lives[0].1, lives[1].0)));
         periods.extend(&lane.starting);
     }
@@ -357,13 +491,8 @@ pub(super) fn title(result: &RunResult) -> String {
 
 /// Adds the major events.
 pub fn add_to(out: &mut Blocks, result: &RunResult) {
-    let events = Vec::from_iter(
-        result
-            .key_events
-            .iter()
-            .filter(|event| event.major)
-            .cloned(),
-    );
+    let mut events = result.shown_key_events();
+    events.retain(|event| event.major);
     if !events.is_empty() {
         out.heading(&title(result));
         out.drawing(0, Some(figure(&events)), move |columns| {
@@ -423,7 +552,7 @@ fn short_form(events: &[KeyEvent], columns: usize) -> Vec<(Tone, String)> {
         let starts = std::iter::once(start).chain(std::iter::repeat(" ".repeat(indent)));
         let tone = match event.kind {
             KeyEventKind::Log => Tone::Plain,
-            KeyEventKind::Fault | KeyEventKind::Heal => Tone::Doubt,
+            KeyEventKind::Fault | KeyEventKind::Heal | KeyEventKind::Call => Tone::Doubt,
             KeyEventKind::Leader => Tone::Accent,
             KeyEventKind::Exit | KeyEventKind::Violation => Tone::Bad,
         };
@@ -432,52 +561,4 @@ fn short_form(events: &[KeyEvent], columns: usize) -> Vec<(Tone, String)> {
             .map(move |(start, part)| (tone, fit(&(start + &part), columns)))
     };
     events().flat_map(line).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_effect_names_every_server() {
-        let servers = Vec::from_iter((1..=5).map(|number| format!("s{number}")));
-        let lines = servers.iter().zip(["a", "b", "a", "c", "d"]);
-        let lines =
-            lines.map(|(server, file)| format!("{server} terminated, {server} lost {file}"));
-        assert_eq!(
-            effects(&Vec::from_iter(lines).join("\n"), &servers),
-            [
-                "each of s1, s3 terminated, lost a",
-                "s2 terminated, s2 lost b",
-                "s4 terminated, s4 lost c",
-                "for s5, see Effects by server"
-            ]
-        );
-        assert_eq!(effects("", &servers), [""]);
-    }
-
-    #[test]
-    fn the_last_fault_before_the_wrong_response_is_shown() {
-        let faults = (1..=9).map(|at_us| vec![event(at_us, KeyEventKind::Fault, "", "")]);
-        let shown = nearest(faults.collect(), (1, 8))
-            .into_iter()
-            .filter(|it| it.major);
-        assert_eq!(Vec::from_iter(shown.map(|it| it.at_us)), [8, 1, 2, 3]);
-    }
-
-    #[test]
-    fn long_events_are_wrapped() {
-        for kind in [
-            KeyEventKind::Violation,
-            KeyEventKind::Exit,
-            KeyEventKind::Log,
-        ] {
-            let events = [event(0, kind, "s1", &("word ".repeat(20) + "cause"))];
-            let rows = short_form(&events, 80);
-            assert!(
-                matches!(&rows[..], [_, (_, last)] if last.ends_with("cause")),
-                "{rows:?}"
-            );
-        }
-    }
 }

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::text::{sanitize, truncate};
 use crate::saved::history::{Death, FaultSpan, Phase, ProcessStates};
-use crate::saved::record::Uptime;
+use crate::saved::record::{CallBatch, CallKind, Uptime};
 use crate::saved::result::{OpDamage, RunResult, Violation};
 
 /// Message texts are included only up to this many messages, to limit the page size.
@@ -43,6 +43,9 @@ pub struct Timeline {
     pub(crate) marks: Vec<ViolationMark>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) resources: Vec<Uptime>,
+    /// The calls that did not succeed, for the key events.
+    #[serde(skip)]
+    pub(crate) failed_calls: Vec<(CallKind, CallBatch)>,
 }
 
 /// Identifies an operation across a history and its timeline: invocation time, latency of at least 1, and client.

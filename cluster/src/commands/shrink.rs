@@ -6,6 +6,7 @@ mod processes;
 mod rate;
 mod runner;
 
+use std::fs;
 use std::path::Path;
 
 use paxosctl_engine::chat::sim::{self, PlantedBug, SimOptions};
@@ -18,12 +19,14 @@ use paxosctl_search::shrink::{Budget, ShrinkResult, StopReason, shrink};
 
 use super::check_run::{self, saved_result};
 use super::event_format::count;
+use super::explore;
 use crate::cli::ShrinkArgs;
 use crate::exit::{Exit, Failure};
 use crate::interrupt::Interrupt;
 use crate::output::{note, print};
 use crate::state::RunDir;
 use crate::state::output_dir::{self, OutputDir};
+pub(super) use outcome::Minimized;
 pub(super) use processes::{MinimizeOptions, minimize_run, without_traffic_minimums};
 pub(super) use rate::{Measured, Reference, programs_checksum, sample_rate};
 
@@ -100,6 +103,12 @@ pub fn run(request: &ShrinkRequest) -> Result<Exit, Failure> {
             let found = minimize_run(&request.dir, &request.options, &stop, &mut |line| {
                 note(line)
             })?;
+            let check = request.options.check.as_deref();
+            if let Err(failure) = explore::record_minimization(&request.dir, check, &found) {
+                note(&format!(
+                    "warning: the search's report is not updated: {failure}"
+                ));
+            }
             ShrinkReport {
                 is_reproduced: found.path.is_some(),
                 text: found.text,
@@ -112,6 +121,18 @@ pub fn run(request: &ShrinkRequest) -> Result<Exit, Failure> {
         None if report.is_reproduced => Ok(Exit::Success),
         None => Ok(Exit::Inconclusive),
     }
+}
+
+/// Makes a run's page, if it has one, show the present state of its minimization.
+///
+/// # Errors
+/// The run's result cannot be read, or the page cannot be written.
+pub(super) fn update_page(dir: &RunDir) -> Result<(), Failure> {
+    let mut result = saved_result(dir)?;
+    result.run_dir = Some(dir.path().display().to_string());
+    let page = fs::read_to_string(dir.page()).unwrap_or_default();
+    let updated = result.with_current_cause(&page);
+    updated.map_or(Ok(()), |page| dir.save(&dir.page(), &page))
 }
 
 /// Result of shrinking a run.

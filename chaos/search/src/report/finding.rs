@@ -5,10 +5,10 @@ use std::path::Path;
 use super::{Exploration, Finding};
 use paxosctl_engine::plan::shell_path;
 use paxosctl_engine::report::document::{Blocks, Value, Verbosity};
-use paxosctl_engine::report::html::masked_plan;
+use paxosctl_engine::report::html::{UNKNOWN_CAUSE, masked_plan};
 use paxosctl_engine::report::text::count;
 use paxosctl_engine::report::{key_events, stacks};
-use paxosctl_engine::saved::result::{Explanation, RunResult};
+use paxosctl_engine::saved::result::{Damage, Explanation, RunResult};
 
 impl Finding {
     /// The finding's number of occurrences, and the time and setup of the first.
@@ -93,9 +93,18 @@ impl Exploration {
                 let result = first_run
                     .as_ref()
                     .and_then(|run| RunResult::saved_in(run.as_ref()));
-                result
-                    .iter()
-                    .for_each(|result| key_events::add_to(out, result));
+                out.fields(
+                    1,
+                    finding
+                        .plan
+                        .is_none()
+                        .then(|| ("cause", UNKNOWN_CAUSE.to_owned())),
+                );
+                if let Some(result) = &result {
+                    let suspects = result.damage(&finding.check).and_then(Damage::suspects);
+                    out.fields(1, suspects.map(|faults| ("logs point to", faults)));
+                    key_events::add_to(out, result);
+                }
             }
         }
         // The key events have the top of the first stack.

@@ -123,6 +123,7 @@ pub(super) fn check(context: &Context, tally: &CommandTally) -> CheckResult {
     let mut check = findings.finish(tally.successes, evidence);
     if let Some(((_, failure), damage)) = violation.zip(check.damage.as_mut()) {
         damage.summary = format!("the command failed with {}", describe(failure));
+        damage.summary += &failure.count_suffix();
         check.evidence.clone_from(&damage.summary);
     }
     named(check, &name)

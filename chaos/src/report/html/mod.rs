@@ -4,6 +4,7 @@
 //! as text nodes and on canvases, never as markup. In addition, a content security policy forbids any other script.
 
 mod attachments;
+mod cause;
 mod index;
 mod merged_log;
 mod tables;
@@ -15,7 +16,7 @@ use serde::Serialize;
 use super::ascii_timeline::render_timeline;
 use super::calls::{self, CallEdge};
 use super::logs::Logs;
-use super::notes::{notes, shrink_command};
+use super::notes::notes;
 use super::phrases;
 use super::table::{ReportTable, all_tables};
 use super::text::{grouped, sanitize};
@@ -27,6 +28,7 @@ use crate::saved::result::{
 use merged_log::MergedLog;
 
 pub use attachments::masked_plan;
+pub use cause::UNKNOWN_CAUSE;
 pub use index::html_index;
 pub use tables::{HtmlCell, HtmlTables};
 pub(super) use tables::{relative_url, static_page, table_markup};
@@ -93,6 +95,7 @@ impl RunResult {
     }
 
     fn page(&self, data: &PageData, sequence: Option<&str>) -> String {
+        let cause = self.cause_markup(data.is_in_run_dir);
         let data = serde_json::to_string(data)
             .expect("the data has string keys only, and no maps or floats")
             // Inside a script element only `<` can start markup.
@@ -113,6 +116,7 @@ impl RunResult {
                 ("nonce", &nonce),
                 ("title", &escaped(&sanitize(&title))),
                 ("style", STYLE),
+                ("cause", &cause),
                 ("data", &data),
                 ("script", &script),
                 ("sequence", sequence.unwrap_or_default()),
@@ -190,7 +194,6 @@ struct PageData<'a> {
     is_in_run_dir: bool,
     /// The title and URL of the [`ParentPage`].
     parent: Option<(String, String)>,
-    shrink_command: Option<String>,
 }
 
 /// A violated check.
@@ -276,7 +279,7 @@ impl<'a> PageData<'a> {
             run_dir: result.run_dir.as_deref().map(sanitize),
             timeline,
             plan_lines: lines(&plan.unwrap_or_default()),
-            key_events: result.key_events.clone(),
+            key_events: result.shown_key_events(),
             explanation: result
                 .explanation
                 .as_ref()
@@ -294,7 +297,6 @@ impl<'a> PageData<'a> {
             log: logs.map(|logs| MergedLog::new(logs, &result.key_events)),
             is_in_run_dir: false,
             parent: None,
-            shrink_command: shrink_command(result),
         }
     }
 }
@@ -309,7 +311,7 @@ fn damage_views(result: &RunResult) -> Vec<DamageView> {
         let example = check.violations.first();
         let example = example.map(|violation| {
             // Any quoted line of a process may give the cause.
-            let quotes_output = check.id() == CheckId::Converged
+            let quotes_output = matches!(check.id(), CheckId::Converged | CheckId::Command)
                 || matches!(
                     violation.kind,
                     crate::saved::result::ViolationKind::Exit { .. }

@@ -41,6 +41,8 @@ pub struct Message {
     /// The length of the text before the fields of a structured line.
     headline_bytes: usize,
     pub severity: Severity,
+    /// Whether the line begins an entry of its log: it is structured, or starts with a time, a level or an exception.
+    pub has_header: bool,
     /// A hash that lines share if they differ only in numbers, ids and addresses.
     pub template: u64,
 }
@@ -49,8 +51,12 @@ impl Message {
     /// `None` for a blank line.
     pub fn parse(line: &str) -> Option<Message> {
         let line = strip_str(line.trim_end()).to_string().replace('\t', "    ");
+        let mut has_header = true;
         let (headline, fields, severity) = structured(&line).unwrap_or_else(|| {
             let text = without_timestamp(&line);
+            has_header = text.len() < line.len()
+                || words(text).next().and_then(severity_of).is_some()
+                || words(text).take(HEADER_TOKENS).any(is_exception);
             (text.to_owned(), String::new(), plain_severity(&line, text))
         });
         let mut text = truncate(&headline, MAX_CHARS);
@@ -58,12 +64,17 @@ impl Message {
         if headline_bytes < MAX_CHARS {
             text += &truncate(&fields, MAX_CHARS - headline_bytes);
         }
-        let constant = words(&text[..headline_bytes]).take(TEMPLATE_WORDS);
+        // A group of a UUID may happen to have no digit.
+        let tokens =
+            text[..headline_bytes].split(|c: char| !c.is_alphanumeric() && !"/-".contains(c));
+        let tokens = tokens.filter(|token| !token.contains(char::is_numeric));
+        let constant = tokens.flat_map(words).take(TEMPLATE_WORDS);
         let template = fnv1a(constant.flat_map(|word| word.bytes().chain(*b" ")));
         (!text.trim().is_empty()).then_some(Message {
             text,
             headline_bytes,
             severity,
+            has_header,
             template,
         })
     }
@@ -125,6 +136,10 @@ fn severity_of(level: &str) -> Option<Severity> {
     })
 }
 
+fn is_exception(word: &str) -> bool {
+    word.ends_with("Error") || word.ends_with("Exception")
+}
+
 /// `text` is the line without its timestamp.
 fn plain_severity(line: &str, text: &str) -> Severity {
     // glog's lines begin with the level and the date: `E0102`.
@@ -135,7 +150,6 @@ fn plain_severity(line: &str, text: &str) -> Severity {
         .split(' ')
         .next()
         .filter(|it| ["C", "E", "F", "W"].contains(it));
-    let is_exception = |word: &str| word.ends_with("Error") || word.ends_with("Exception");
     let mut levels = levels.chain(initial).chain(words(text).take(HEADER_TOKENS));
     match starts_stack_trace(line) || words(text).next().is_some_and(is_exception) {
         true => Severity::Error,

@@ -5,7 +5,7 @@
 mod message;
 pub(super) mod rank;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};

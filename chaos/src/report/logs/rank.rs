@@ -16,6 +16,8 @@ use super::{LogLine, Logs};
 const MAX_CANDIDATES: usize = 300;
 /// A line with a lower score is not worth showing, even if there is room.
 const MIN_SCORE: f64 = 3.0;
+/// The score that a line loses if it only continues another.
+const CONTINUATION_PENALTY: f64 = 4.0;
 /// The distance from a moment at which the bonus for proximity is halved.
 const PROXIMITY_US: f64 = 1e6;
 /// Lines of one source within this time belong to one burst.
@@ -116,7 +118,13 @@ fn candidates<'a>(logs: &'a Logs, course: &Course) -> Vec<Pick<'a>> {
     }
     let mut seen = HashSet::new();
     let mut candidates = Vec::new();
+    let mut headers_us = vec![None; logs.sources.len()];
     for line in (logs.lines.iter()).filter(|line| line.at_us < course.period_us.end) {
+        // The further lines of an entry, such as a quoted statement, are written with its header, and say little without it.
+        if line.message.has_header {
+            headers_us[line.source] = Some(line.at_us);
+        }
+        let is_fragment = !line.message.has_header && headers_us[line.source] == Some(line.at_us);
         let key = (line.message.template, line.source);
         let usage = &usages[&line.message.template];
         let is_early = line.at_us < course.period_us.start;
@@ -138,6 +146,7 @@ fn candidates<'a>(logs: &'a Logs, course: &Course) -> Vec<Pick<'a>> {
         };
         let frequency = ((usage.in_period + usage.in_baseline) as f64).ln();
         let (content, term) = content(line);
+        let content = content - CONTINUATION_PENALTY * f64::from(is_fragment);
         candidates.push(Pick {
             line,
             term,
@@ -206,7 +215,8 @@ fn content(line: &LogLine) -> (f64, Option<&'static str>) {
     };
     // Stack frames and banners.
     let is_continuation = headline.starts_with(' ') || headline.contains("(0x") || text.is_empty();
-    let score = subject.unwrap_or(0.0) + outcome + severity - 4.0 * f64::from(is_continuation);
+    let score = subject.unwrap_or(0.0) + outcome + severity
+        - CONTINUATION_PENALTY * f64::from(is_continuation);
     (score, term)
 }
 

@@ -6,7 +6,7 @@ use super::*;
 const BEGAN_US: i64 = 100_000_000;
 
 /// A run directory in which s1 printed these lines at these milliseconds.
-fn run_dir(lines: &[(i64, String)]) -> tempfile::TempDir {
+pub(in crate::report) fn run_dir(lines: &[(i64, String)]) -> tempfile::TempDir {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = dir.path().join("nodes");
     fs::create_dir_all(nodes.join("s1")).expect("made");
@@ -183,4 +183,33 @@ fn harm_before_the_first_fault_is_shown_if_the_damage_began_earlier() {
         };
         assert_eq!(best(&logs, &course, 12).len(), shown);
     }
+}
+
+#[test]
+fn a_warning_outranks_the_fragments_of_an_entry() {
+    let lines = [
+        (2100, "WARNING giving up on the outbox"),
+        (
+            2200,
+            "sqlalchemy.exc.OperationalError: server closed the connection",
+        ),
+        (
+            2200,
+            "[SQL: INSERT INTO outbox VALUES (1) ON CONFLICT DO NOTHING]",
+        ),
+        (2200, "(Background on this error at: https://example.org/e)"),
+    ];
+    let dir = run_dir(&lines.map(|(at, text)| (at, text.to_owned())));
+    let logs = Logs::read_around(dir.path(), &[], MAX_BYTES).expect("logs");
+    let course = Course {
+        period_us: 2_000_000..9_000_000,
+        focus_us: 2_000_000..9_000_000,
+        moments_us: vec![2_000_000],
+        restarts_us: vec![Vec::new()],
+        is_involved: vec![false],
+        ..Course::default()
+    };
+    let picks = best(&logs, &course, 2);
+    let texts = picks.iter().map(|pick| &*pick.line.message.text);
+    assert_eq!(Vec::from_iter(texts), [lines[0].1]);
 }

@@ -92,6 +92,9 @@ impl CommandTally {
 }
 
 impl CommandFailure {
+    /// The lines of output that a failure keeps.
+    pub const OUTPUT_LINES: usize = 20;
+
     /// Whether another attempt cannot change what it shows.
     pub fn is_decisive(&self) -> bool {
         !matches!(self.kind, FailureKind::Failed | FailureKind::Undecided)
@@ -99,12 +102,59 @@ impl CommandFailure {
 
     /// `exit 1: charged twice`, with the failed tests or else the last line of output that is no mere decoration.
     pub fn summary(&self) -> String {
-        let has_words = |line: &&String| line.contains(char::is_alphanumeric);
-        let line = self.output.iter().rfind(has_words).or(self.output.last());
-        match (&self.failed_tests[..], line) {
+        match (&self.failed_tests[..], self.quoted_line()) {
             ([], None) => self.status.clone(),
             ([], Some(line)) => format!("{}: {}", self.status, line.trim()),
             (tests, _) => format!("{}: {}", self.status, tests.join(", ")),
+        }
+    }
+
+    fn quoted_line(&self) -> Option<&String> {
+        let has_words = |line: &&String| line.contains(char::is_alphanumeric);
+        self.output.iter().rfind(has_words).or(self.output.last())
+    }
+
+    /// ` (1 of 8 such lines)`, if other lines differ from the one in the summary only in their ids and numbers.
+    pub(crate) fn count_suffix(&self) -> String {
+        fn shape(line: &str) -> Vec<Option<&str>> {
+            let words = line.split_whitespace();
+            Vec::from_iter(words.map(|word| (!word.contains(char::is_numeric)).then_some(word)))
+        }
+        let Some(quoted) = self.quoted_line().filter(|_| self.failed_tests.is_empty()) else {
+            return String::new();
+        };
+        let is_alike = |line: &&String| shape(line) == shape(quoted);
+        let is_cut = self.output.len() >= Self::OUTPUT_LINES && is_alike(&&self.output[0]);
+        match self.output.iter().filter(is_alike).count() {
+            ..=1 => String::new(),
+            lines if is_cut => format!(" (1 of at least {lines} such lines)"),
+            lines => format!(" (1 of {lines} such lines)"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_like_the_quoted_one_are_counted() {
+        for (orders, suffix) in [
+            (1, ""),
+            (8, " (1 of 8 such lines)"),
+            (20, " (1 of at least 20 such lines)"),
+        ] {
+            let lines = (0..orders).map(|order| format!("order a{order} is stuck"));
+            let heading = (orders < 20).then(|| "checking 90 orders".to_owned());
+            let failure = CommandFailure {
+                name: "shipped".to_owned(),
+                kind: FailureKind::Violation,
+                began_us: 0,
+                status: "exit 1".to_owned(),
+                output: heading.into_iter().chain(lines).collect(),
+                failed_tests: Vec::new(),
+            };
+            assert_eq!(failure.count_suffix(), suffix);
         }
     }
 }

@@ -61,6 +61,9 @@ pub struct Damage {
     /// If no fault was active at the first violation, the faults that had ended by then, the most recent first.
     #[serde(default)]
     pub earlier_faults: Vec<String>,
+    /// The faults that hit a failed call just when the system logged an id that the violation names. This is a heuristic.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub suspected_faults: Vec<String>,
     /// In an imported history, the range of lines of the violation that was observed first.
     #[serde(skip)]
     pub(crate) first_violation_lines: Option<(u64, u64)>,
@@ -96,6 +99,7 @@ impl Damage {
             servers: Vec::new(),
             faults: Vec::new(),
             earlier_faults: Vec::new(),
+            suspected_faults: Vec::new(),
             first_violation_lines: None,
         }
     }
@@ -154,6 +158,11 @@ impl Damage {
             _ => self.fault_clause(),
         };
         faults.map(|faults| format!("faults: {faults}"))
+    }
+
+    /// The suspected faults as a list, if there are any.
+    pub fn suspects(&self) -> Option<String> {
+        (!self.suspected_faults.is_empty()).then(|| list(&self.suspected_faults, MAX_NAMED))
     }
 
     /// `under f1 (wipe s1)` or `after f1 (wipe s1)`; `None` if no fault is known.
@@ -312,6 +321,12 @@ impl RunResult {
             let (survivors, faults) = (grouped(survivors), list(&damage.faults, MAX_NAMED));
             return Some(format!(
                 "faults: none during these writes or {survivors} later ones that survived; then {faults}"
+            ));
+        }
+        if let Some(suspects) = damage.suspects().filter(|_| damage.faults.len() > 1) {
+            return Some(format!(
+                "faults: {}, of which the logs point to {suspects}",
+                damage.faults.len()
             ));
         }
         let without_faults = match self.faults.iter().any(|row| !row.never_fired()) {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A fault, a change of leader or a notable log line near the gravest violation. The selection may change between
+/// A fault, a change of leader, a failed call or a notable log line near the gravest violation. The selection may change between
 /// releases.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -28,4 +28,5 @@ pub enum KeyEventKind {
     Exit,
     Violation,
     Log,
+    Call,
 }

@@ -6,18 +6,23 @@
 
 use std::cmp::Reverse;
 use std::fs;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use paxosctl_engine::saved::result::Explanation;
-use paxosctl_search::explore::summary::{Finding, Origin};
+use paxosctl_search::explore::summary::{Exploration, Finding, Origin};
 use paxosctl_search::shrink::FailureRate;
 
-use super::super::shrink::{MinimizeOptions, SHRUNK_FILE, minimize_run, sample_rate};
+use super::super::shrink::{
+    MinimizeOptions, Minimized, SHRUNK_FILE, minimize_run, sample_rate, update_page,
+};
 use super::session::Session;
-use super::storage;
+use super::{report, storage};
+use crate::commands::run::paths::link;
 use crate::exit::Failure;
 use crate::plans;
 use crate::state::RunDir;
+use crate::state::output_dir::{self, OutputDir};
 use crate::state::tree::copy;
 
 /// The share of the remaining time that a finding gets while others wait.
@@ -135,16 +140,10 @@ impl Session<'_> {
                     false => "no run finished in time; use `paxosctl shrink` on the saved run",
                 };
                 finding.reproduction.get_or_insert(reason.to_owned());
-            } else {
-                finding.rate = Some([minimized.rate.failed, minimized.rate.runs]);
-                finding.reproduction = Some(minimized.summary);
-                finding.cause = minimized.cause;
             }
-            if let Some(name) = minimized.path.as_ref().and_then(|path| path.file_name()) {
-                finding.plan = Some(format!("{run}/{}", name.to_string_lossy()));
-                finding.runs.swap(0, position);
-                (self.explorer.report_mut()).share_plan(index, &minimized.violations);
-                if let Some(plan) = minimized.path.and_then(|path| plans::load(&path).ok()) {
+            record(self.explorer.report_mut(), index, position, &minimized);
+            if let Some(path) = &minimized.path {
+                if let Ok(plan) = plans::load(path) {
                     self.explorer.record_failing_plan(index, &plan, None);
                 }
                 break;
@@ -163,9 +162,56 @@ impl Session<'_> {
             let copied = copy(&shared, &own).and_then(|()| fs::remove_file(own.join(SHRUNK_FILE)));
             copied.map_err(|error| Failure::file("write", &own, error))?;
             storage::remove(&own.join(Explanation::RUN_DIR));
+            update_page(&RunDir::open(&own)?)?;
         }
         Ok(run.clone())
     }
+}
+
+/// Records the minimization of the run at `position` in the finding at `index`.
+fn record(exploration: &mut Exploration, index: usize, position: usize, minimized: &Minimized) {
+    let finding = &mut exploration.findings[index];
+    if minimized.runs > 0 {
+        finding.rate = Some([minimized.rate.failed, minimized.rate.runs]);
+        finding.reproduction = Some(minimized.summary.clone());
+        finding.cause.clone_from(&minimized.cause);
+    }
+    if minimized.path.is_some() {
+        finding.plan = Some(format!("{}/{SHRUNK_FILE}", finding.runs[position]));
+        finding.runs.swap(0, position);
+        exploration.share_plan(index, &minimized.violations);
+    }
+}
+
+/// Adds a later minimization to the reports of the exploration that saved the run, if there is one. A finding keeps a plan that was
+/// minimized from another of its runs.
+///
+/// # Errors
+/// The exploration's reports cannot be read or replaced.
+pub(in crate::commands) fn record_minimization(
+    run: &RunDir,
+    check: Option<&str>,
+    minimized: &Minimized,
+) -> Result<(), Failure> {
+    // The report's commands name the directory, so it should be relative.
+    let dir = link(Path::new(report::PAGE), &run.path().join("../.."));
+    let Some(mut exploration) = report::read(&dir)?.filter(|_| minimized.path.is_some()) else {
+        return Ok(());
+    };
+    let is_run = |saved: &String| link(&run.page(), &dir.join(saved)) == Path::new("");
+    let mut findings = exploration.findings.iter().enumerate();
+    let found = findings.find_map(|(index, finding)| {
+        let position = finding.runs.iter().position(is_run)?;
+        let is_own = |plan: &String| Path::new(plan).starts_with(&finding.runs[position]);
+        let is_open = finding.plan.as_ref().is_none_or(is_own);
+        (is_open && check.is_none_or(|check| check == finding.check)).then_some((index, position))
+    });
+    let Some((index, position)) = found else {
+        return Ok(());
+    };
+    OutputDir::claim(&dir, output_dir::EXPLORATION)?;
+    record(&mut exploration, index, position, minimized);
+    report::save(&exploration, &dir)
 }
 
 /// The position of the run with the most failures in equally large samples. Sampling ends at a run that fails in half of

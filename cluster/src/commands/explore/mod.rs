@@ -37,6 +37,7 @@ use crate::private_fs;
 use crate::randomness::default_seed;
 use crate::state::output_dir::{EXPLORATION, OutputDir};
 use crate::state::{RunDir, RunLocation, home};
+pub(super) use minimize::record_minimization;
 use session::Session;
 
 /// Bound on the default of `--shrink-for`.

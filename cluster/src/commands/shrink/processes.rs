@@ -17,7 +17,7 @@ use super::archive::Archive;
 use super::outcome::{Minimized, SearchOutcome};
 use super::rate::programs_checksum;
 use super::runner::{Retries, SubprocessRunner, trace};
-use super::{SHRUNK_FILE, describe_plan};
+use super::{SHRUNK_FILE, describe_plan, update_page};
 use crate::commands::check_run::{self, saved_result};
 use crate::commands::reporting::screen;
 use crate::commands::run::deterministic::CoverageUse;
@@ -271,6 +271,7 @@ pub(in crate::commands) fn minimize_run(
             saved.run_dir.as_deref().unwrap_or_default()
         );
     }
+    update_page(dir)?;
     let status = outcome.status(options.runs.is_some());
     Ok(Minimized {
         rate: found.rate,

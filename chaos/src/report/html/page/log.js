@@ -6,7 +6,7 @@ let logRange = null;
 
 function logRow(at, source, text, kind) {
   const who = element("span", { class: "who", title: source }, source);
-  const number = servers.indexOf(source.split("/")[0]) + 1;
+  const number = servers.indexOf(source.split(/[/ ]/)[0]) + 1;
   if (number > 0) who.style.color = `var(--s${(number - 1) % 9 + 1})`;
   // The fields of a structured line recede behind its message.
   const [message] = text.split(" · ", 1);

@@ -17,8 +17,6 @@ function showHeader() {
   byId("plan").textContent = data.plan;
   byId("facts").textContent = data.facts.join(" · ");
   byId("reasons").append(...data.reasons.map((reason) => element("li", {}, reason)));
-  byId("next").hidden = !data.shrink_command;
-  byId("next").querySelector("code").textContent = data.shrink_command;
   const [listed, ...gaps] = data.gaps;
   if (listed) byId("gaps").append(listed, element("ul", {}, ...gaps.map((gap) => element("li", {}, gap))));
   if (data.machine) byId("gaps").append(element("p", {}, data.machine));

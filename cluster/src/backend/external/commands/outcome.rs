@@ -14,8 +14,6 @@ use crate::backend::common::output_capture::without_escapes;
 use crate::backend::external::journal::Journal;
 use crate::backend::external::nodes::Nodes;
 
-/// The lines of output that a failure keeps.
-const OUTPUT_LINES: usize = 20;
 /// A shell's exit codes for a program that is not executable, or not found.
 const SHELL_ERRORS: [i32; 2] = [126, 127];
 
@@ -79,7 +77,7 @@ impl Commands {
             }
             Ending::Exited(status) => (meaning(&command.role, status), status.to_string()),
         };
-        let last_lines = &lines[lines.len().saturating_sub(OUTPUT_LINES)..];
+        let last_lines = &lines[lines.len().saturating_sub(CommandFailure::OUTPUT_LINES)..];
         Some(CommandFailure {
             name: command.name.clone(),
             kind,
