@@ -9,7 +9,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use paxosctl_engine::saved::result::Explanation;
+use paxosctl_engine::saved::result::{CheckId, Explanation, RunResult};
 use paxosctl_search::explore::summary::{Exploration, Finding, Origin};
 use paxosctl_search::shrink::FailureRate;
 
@@ -176,7 +176,14 @@ fn record(exploration: &mut Exploration, index: usize, position: usize, minimize
         finding.reproduction = Some(minimized.summary.clone());
         finding.cause.clone_from(&minimized.cause);
     }
-    if minimized.path.is_some() {
+    if let Some(path) = &minimized.path {
+        // A command names the records of one run, and the report now shows the minimized run.
+        if CheckId::named(&finding.check) == CheckId::Command
+            && let Some(result) = RunResult::saved_in(&path.with_file_name(Explanation::RUN_DIR))
+            && let Some(damage) = result.damage(&finding.check)
+        {
+            finding.summary.clone_from(&damage.summary);
+        }
         finding.plan = Some(format!("{}/{SHRUNK_FILE}", finding.runs[position]));
         finding.runs.swap(0, position);
         exploration.share_plan(index, &minimized.violations);
