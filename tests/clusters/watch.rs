@@ -2,6 +2,7 @@
 //!
 //! With `SCREENSHOTS=DIR`, the browser tests save screenshots.
 
+mod charts;
 mod scenarios;
 
 use std::fs::{self, File};
@@ -361,7 +362,7 @@ fn dashboard_actions_inject_faults_into_the_chat() {
     browser.wait_for_text(&node_selector("s2"), "clock +30 s");
     // By keyboard: from s2 to s3, into its menu, and to the second item.
     browser.eval("document.querySelector('[data-node=s2]').focus()");
-    browser.press(&[TAB, ENTER, DOWN, ENTER]);
+    browser.press(&[TAB, " ", DOWN, ENTER]);
     wait_for_command(&browser, "pause s3");
     assert!(ps().contains("paused"));
     browser.wait_for_text(&node_selector("s3"), "paused");
@@ -500,7 +501,7 @@ faults: [{at: 4200ms, for: 700ms, pause: [s1, s2, s3]}]
 ";
 
 #[apply(slow!)]
-fn throughput_chart_shows_a_short_outage() {
+fn charts_show_outages_losses_and_faults_where_they_were() {
     require(&[Need::AllTests]);
     let workdir = Workdir::new();
     let browser = Browser::start(&workdir);
@@ -519,6 +520,10 @@ fn throughput_chart_shows_a_short_outage() {
         (Some(4_800_000)..=Some(5_900_000)).contains(&to_us),
         "{outages}"
     );
+    drop(watch);
+    charts::adjacent_outages_cause_no_spike(&browser, &workdir);
+    charts::a_crowded_run_stays_readable(&browser, &workdir);
+    charts::losses_and_zoom(&browser, &workdir);
     browser.expect_no_errors();
 }
 
@@ -599,6 +604,7 @@ fn external_system_is_shown_and_accepts_faults() {
     browser.click("#client");
     browser.wait_for_text("#asked .ok:last-child", "client");
     browser.wait_for_text("#wires", "/s");
+    scenarios::block_a_port(&browser, &workdir);
     browser.drag(&node_selector("s1"), &node_selector("s2"));
     pick_action(&browser, "Delay", "delay 's1 <-> s2' --by=150ms");
     browser.wait_for_text("[data-from=s2][data-to=s1]", "+150 ms");

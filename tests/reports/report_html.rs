@@ -145,7 +145,7 @@ const pixels = (name) => {
   return found;
 };
 seen.failedPixels = pixels("--failed");
-mouse("mousedown", 0.25); mouse("mousemove", 0.5); mouse("mouseup", 0.5);
+mouse("pointerdown", 0.25); mouse("pointermove", 0.5); mouse("pointerup", 0.5);
 seen.zoomedOk = latency.dataset.ok;
 seen.zoomedBands = document.getElementById("faults").dataset.bands;
 seen.resetShown = document.getElementById("reset").hidden ? 0 : 1;

@@ -229,6 +229,26 @@ impl Browser {
         );
     }
 
+    /// Drags a finger to the right, across the middle of an element.
+    pub fn swipe(&self, selector: &str) {
+        self.eval(&format!(
+            "document.querySelector({}).scrollIntoView({{block: 'center'}})",
+            json!(selector)
+        ));
+        let at =
+            |x| json!({"type": "pointerMove", "origin": self.element(selector), "x": x, "y": 0});
+        let touch = |action| json!({"type": action, "button": 0});
+        let moves = [
+            at(-80),
+            touch("pointerDown"),
+            at(0),
+            at(80),
+            touch("pointerUp"),
+        ];
+        let finger = json!({"type": "pointer", "id": "finger", "parameters": {"pointerType": "touch"}, "actions": moves});
+        self.post("/actions", json!({"actions": [finger]}));
+    }
+
     /// Emulates a screen of this size that prefers the `light` or `dark` colour scheme.
     pub fn emulate_screen(&self, (width, height): (u32, u32), scheme: &str) {
         let size =

@@ -27,6 +27,8 @@ pub fn timeline(context: &ChatContext, result: &RunResult) -> Timeline {
         bands: bands(result),
         majority_starting: Vec::new(),
         majority_uncertain: Vec::new(),
+        majority_unassured: clamp_spans(context.connectivity.maybe_no_majority(), history.end_us),
+        has_roles: false,
         probe: None,
         no_majority: clamp_spans(context.connectivity.surely_no_majority(), history.end_us),
         chosen: (history.servers.iter())

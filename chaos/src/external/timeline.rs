@@ -35,6 +35,8 @@ pub fn timeline(context: &Context, result: &RunResult) -> Timeline {
         no_majority: clamp_spans(context.connectivity.surely_no_majority(), history.end_us),
         majority_starting: clamp_spans(context.connectivity.majority_starting(), history.end_us),
         majority_uncertain: clamp_spans(context.connectivity.majority_uncertain(), history.end_us),
+        majority_unassured: clamp_spans(context.connectivity.maybe_no_majority(), history.end_us),
+        has_roles: context.connectivity.layout.is_structured,
         probe: Some(probe::client_name(context.plan)),
         chosen: Vec::new(),
         marks: marks(result, history.end_us),

@@ -35,6 +35,10 @@ pub struct Timeline {
     pub(crate) majority_starting: Vec<(u64, u64)>,
     /// Periods in which a quorum depended on partly up servers.
     pub(crate) majority_uncertain: Vec<(u64, u64)>,
+    /// Periods in which possibly no quorum was available, so that the checks excuse an outage.
+    pub(crate) majority_unassured: Vec<(u64, u64)>,
+    /// Whether roles, shards or a tolerance take the place of a majority of all servers.
+    pub(crate) has_roles: bool,
     /// The name of the probe's lane, if the traffic summary omits its operations.
     pub(crate) probe: Option<String>,
     pub(crate) operations: OpColumns,

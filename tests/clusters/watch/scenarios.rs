@@ -36,6 +36,13 @@ pub fn explain_outages(browser: &Browser, workdir: &Workdir) {
             .run(&Vec::from_iter(command.split(' ')))
             .expect_code(0);
     };
+    browser.click("#client");
+    browser.wait_for_text("#majority", "The chat is available");
+    run("drop all<->all --kinds accept");
+    let banner = browser.wait_for_text("#majority", "Clients are waiting");
+    assert!(!banner.contains("is available"), "{banner}");
+    browser.screenshot("waiting");
+    run("heal");
     browser.wait_for_text("#majority", "The chat is available");
     run("pause leader");
     browser.wait_for_text("#majority", ": paused. The chat is available");
@@ -62,6 +69,21 @@ pub fn explain_outages(browser: &Browser, workdir: &Workdir) {
         browser.eval("result.scrollHeight > result.clientHeight"),
         false
     );
+}
+
+/// Blocks the port of the example store, first between its servers and then for the page's running client too.
+pub fn block_a_port(browser: &Browser, workdir: &Workdir) {
+    browser.wait_for_text("#majority", "Client operations succeed");
+    let partition = ["partition", "s1 | s2 | s3", "--port", "7000"];
+    workdir.run(&partition).expect_code(0);
+    browser.wait_for_text("#majority", "links that block some of their traffic");
+    workdir
+        .run(&["drop", "all <-> all", "--port", "7000"])
+        .expect_code(0);
+    let banner = browser.wait_for_text("#majority", "No client operation has succeeded since");
+    assert!(!banner.contains('✓'), "{banner}");
+    workdir.run(&["heal"]).expect_code(0);
+    browser.wait_for_text("#majority", "✓ Available");
 }
 
 /// Waits until exactly these servers have a star.
@@ -100,7 +122,7 @@ pub fn stop_single_processes(browser: &Browser, workdir: &Workdir) {
     browser.wait_for_text("#menu", "Resume");
     assert_eq!(browser.eval("menu.textContent.includes('`')"), false);
     super::pick_action(browser, "Resume s2/main", "resume s2/main");
-    browser.wait_for_text("#majority", "✓ Majority");
+    browser.wait_for_text("#majority b", "Majority");
     workdir.run(&["pause", "s1/side"]).expect_code(0);
     wait_for_stars(browser, &[]);
 
@@ -189,6 +211,7 @@ pub fn show_roles(browser: &Browser, workdir: &Workdir) {
     seek(result["faults"][2]["fired_at_us"].as_u64().expect("a time") - 100_000);
     browser.wait_for_text(&node_selector("s2"), "partly up");
     wait_for_stars(browser, &["s1", "s2", "s3"]);
+    super::charts::roles_have_no_majority(browser, workdir);
 }
 
 /// Space starts and stops a paused playback, whichever control was clicked last.
@@ -249,7 +272,7 @@ pub fn compare_with_report(browser: &Browser, workdir: &Workdir, damage: &Value)
 }
 
 /// Records the texts that are drawn on canvases, and the position of the label of the fault `f1`.
-const RECORD_LABELS: &str = "(() => {
+pub const RECORD_LABELS: &str = "(() => {
   const context = CanvasRenderingContext2D.prototype, fillText = context.fillText;
   window.labels = [];
   context.fillText = function (text, x, y) {
@@ -265,8 +288,8 @@ const LABELS_IN_VIEW: &str = "(offset) => {
   labels.length = 0;
   const { end_us, lanes } = JSON.parse(data.textContent).timeline, from = lanes[0].up[1][0] + offset;
   const { left, width } = stack.getBoundingClientRect();
-  for (const [type, at] of [['mousedown', from], ['mouseup', from + 1e6]]) {
-    stack.dispatchEvent(new MouseEvent(type, { clientX: left + 88 + at / end_us * (width - 102), bubbles: true }));
+  for (const [type, at] of [['pointerdown', from], ['pointerup', from + 1e6]]) {
+    stack.dispatchEvent(new PointerEvent(type, { clientX: left + 88 + at / end_us * (width - 102), bubbles: true }));
   }
   return labels;
 }";

@@ -30,8 +30,10 @@ pub struct PageInfo {
     pub title: String,
     /// `None` for the chat.
     pub system: Option<String>,
-    /// Whether the servers form several roles or shards, so that a majority of them all means nothing.
+    /// Whether roles, shards or a tolerance take the place of a majority of all servers.
     pub has_roles: bool,
+    /// The role or shard of each server that has one.
+    pub roles: BTreeMap<String, String>,
     /// Whether each key has its own leader, of which only one is probed.
     pub has_leader_per_key: bool,
     /// Whether more frames will follow.
@@ -74,9 +76,14 @@ pub struct Violation {
 }
 
 impl PageInfo {
-    pub fn set_topology(&mut self, system: &System) {
+    pub fn set_topology(&mut self, system: &System, servers: u16) {
+        let layout = system.layout(servers);
+        self.has_roles = layout.is_structured;
+        let names = layout.groups.iter().flat_map(|group| &group.servers);
+        self.roles = names
+            .filter_map(|name| Some((name.clone(), sanitize(layout.label(name)?))))
+            .collect();
         if let Some(description) = system.description() {
-            self.has_roles = description.roles().len() > 1 || description.is_sharded();
             self.has_leader_per_key = description.is_sharded() && description.has_leader_per_key();
         }
     }
@@ -199,6 +206,8 @@ pub struct LinkView<'a> {
     pub to: &'a str,
     /// Fraction of messages lost; 1 if the link is cut.
     pub loss: f64,
+    /// Whether only some ports, message types or connections are blocked. The servers may or may not depend on them.
+    pub is_partly_blocked: bool,
     pub delay_us: u64,
     pub words: Vec<String>,
 }
@@ -209,7 +218,7 @@ pub struct QuorumView<'a> {
     pub needed: usize,
     /// The largest set of running voters that have two-way connectivity with one of them.
     pub together: Vec<&'a str>,
-    /// The largest such set if partly up servers vote, which paxosctl cannot tell.
+    /// The largest such set if partly up servers vote and partly blocked links suffice, which paxosctl cannot tell.
     pub possible: Vec<&'a str>,
 }
 

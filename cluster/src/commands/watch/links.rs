@@ -30,6 +30,11 @@ pub fn links<'a>(nodes: &[&'a NodeView], rules: &[Rule]) -> Vec<LinkView<'a>> {
 impl LinkView<'_> {
     fn apply_rule(&mut self, rule: &Rule) {
         let is_for_all = rule.selects_all();
+        self.is_partly_blocked |= match rule.what {
+            LinkFault::Drop => !is_for_all && rule.probability >= 1.0,
+            LinkFault::Refuse | LinkFault::Reset => true,
+            _ => false,
+        };
         let ports: Vec<String> = rule.ports.iter().map(ToString::to_string).collect();
         let mut label = match rule.what {
             LinkFault::Drop if !ports.is_empty() => "dropped".into(),
@@ -65,12 +70,12 @@ impl LinkView<'_> {
 /// other. Ties go to the leader's group.
 pub fn majority<'a>(nodes: &[&'a NodeView], links: &[LinkView]) -> QuorumView<'a> {
     let servers = || nodes.iter().filter(|node| node.kind == Role::Server);
-    let is_cut = |ends: [&str; 2]| {
-        let between = |link: &LinkView| ends.contains(&link.from) && ends.contains(&link.to);
-        links.iter().any(|link| link.loss >= 1.0 && between(link))
-    };
     let needed = servers().count() / 2 + 1;
-    let best = |states: &[&str]| {
+    let best = |states: &[&str], separates: fn(&LinkView) -> bool| {
+        let is_cut = |ends: [&str; 2]| {
+            let between = |link: &LinkView| ends.contains(&link.from) && ends.contains(&link.to);
+            links.iter().any(|link| separates(link) && between(link))
+        };
         let is_voter = |node: &&&NodeView| {
             node.state.is_some_and(|state| states.contains(&state)) && !node.is_barred
         };
@@ -86,8 +91,8 @@ pub fn majority<'a>(nodes: &[&'a NodeView], links: &[LinkView]) -> QuorumView<'a
     };
     QuorumView {
         needed,
-        together: best(&["up"]),
-        possible: best(&["up", "partly up"]),
+        together: best(&["up"], |link| link.loss >= 1.0 || link.is_partly_blocked),
+        possible: best(&["up", "partly up"], |link| link.loss >= 1.0),
     }
 }
 

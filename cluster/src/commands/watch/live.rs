@@ -118,7 +118,8 @@ impl LiveCluster {
             about.title.clone_from(&self.name);
             about.system =
                 (self.system.description()).map(|description| sanitize(&description.name));
-            about.set_topology(&self.system);
+            let servers = self.status.external.status.servers.len();
+            about.set_topology(&self.system, servers as u16);
             about.offers_client = self
                 .system
                 .description()

@@ -87,7 +87,7 @@ impl Playback {
         let mut view = ViewModel::default();
         view.damage = Arc::new(timeline.map_or_default(|timeline| timeline.damaged_operations()));
         if let Ok(plan) = saved_plan(dir) {
-            buffer.update_about(|about| about.set_topology(&plan.system));
+            buffer.update_about(|about| about.set_topology(&plan.system, plan.cluster.servers));
             view.system = Some(Arc::new(plan.system));
         }
         let rows = result.iter().flat_map(|result| &result.faults);

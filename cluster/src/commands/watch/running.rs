@@ -39,7 +39,7 @@ impl Dashboard {
         let mut buffer = FrameBuffer::default();
         buffer
             .update_about(|about| (about.title, about.is_live) = ("Starting the run".into(), true));
-        buffer.update_about(|about| about.set_topology(&plan.system));
+        buffer.update_about(|about| about.set_topology(&plan.system, plan.cluster.servers));
         let dashboard = Dashboard::open(None, no_open, buffer)?;
         lock(&dashboard.state.view).system = Some(Arc::new(plan.system.clone()));
         Ok(dashboard)

@@ -2,8 +2,8 @@
 
 const ROW = 19, FLAGS = 18, MOST_ROWS = 8;
 
-// Puts each band into the first row where it and its name have room. What has no room in the last
-// row shares it.
+// Puts each band into the first row where it and its name have room. The bands that fit no row
+// share a further one, without their names.
 function rowsOfBands(context) {
   const ends = [];
   return timeline.bands.map((band) => {
@@ -16,7 +16,8 @@ function rowsOfBands(context) {
     let row = 0;
     if (visible) {
       row = ends.findIndex((taken) => taken <= from);
-      if (row < 0) row = Math.min(ends.length, MOST_ROWS - 1);
+      if (row < 0) row = ends.length;
+      if (row === MOST_ROWS) return { band, row, x, end, from: x, shown: "", visible };
       ends[row] = Math.max(end, from + width) + 4;
     }
     return { band, row, x, end, from, shown, visible };
@@ -57,6 +58,8 @@ function drawFaults(context, height) {
     context.fillStyle = colours.text;
     for (const { row, from, shown } of placed) context.fillText(shown, from + 7, flags() + row * ROW + ROW / 2);
   });
+  const unnamed = placed.filter(({ row }) => row === MOST_ROWS).length;
+  if (unnamed > 0) label(context, `${whole(unnamed)} more`, flags() + (MOST_ROWS + 0.5) * ROW);
   drawTimes(context, height - 9);
   return { bands: placed.length };
 }

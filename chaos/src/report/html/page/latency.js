@@ -102,7 +102,7 @@ function drawGap(context, height) {
   context.moveTo(end, y - 4);
   context.lineTo(end, y + 4);
   context.stroke();
-  const text = `longest stall: ${time(length)}`, width = context.measureText(text).width;
+  const text = `longest outage: ${time(length)}`, width = context.measureText(text).width;
   if (end + 6 + width < right()) backedText(context, text, end + 6, y + 0.5);
   else backedText(context, text, Math.max(x - 6 - width, GUTTER), y + 0.5);
 }
@@ -135,7 +135,7 @@ function addLatency() {
     height: () => 230 + stripHeight(),
     key: () => {
       const meanings = operations.rows
-        ? [hasRefusals ? "ok or refused" : "ok", "unknown (may have taken effect)", "failed (no effect)"]
+        ? [hasRefusals ? "ok or refused" : "ok", "unknown (may have taken effect)", data.traffic.counts_commands ? "failed" : "failed (no effect)"]
         : ["ok", "unknown (no response, may be stored)", "failed (no response, not stored)"];
       return [...damageKinds.map((kind) => DAMAGE[kind]), ...FATES.map((fate, place) => [fate, meanings[place]])]
         .filter(([name]) => name === "ok" || pointCounts[name] > 0)

@@ -1,7 +1,6 @@
 // Puts the page together, and lets it be looked at.
 
-const stack = byId("stack"), cross_line = byId("cross"), span = byId("chosen-span");
-let dragged = null;
+const stack = byId("stack"), cross_line = byId("cross");
 
 function draw() {
   if (!timeline) return;
@@ -23,29 +22,14 @@ function hover(event) {
   cross_line.style.left = `${x}px`;
   cross_line.classList.toggle("left", x > view.width - 90);
   cross_line.firstElementChild.textContent = moment(timeAt(x));
-  if (dragged !== null) {
-    span.hidden = false;
-    span.style.left = `${Math.max(Math.min(x, dragged), GUTTER)}px`;
-    span.style.width = `${Math.abs(Math.min(Math.max(x, GUTTER), right()) - dragged)}px`;
-  }
   const chart = charts.find(({ canvas }) => canvas === event.target);
-  const lines = chart && inPlot(x) && dragged === null ? chart.tip(x, event.offsetY, chart.height()) : null;
+  const lines = chart && inPlot(x) && event.buttons === 0 ? chart.tip(x, event.offsetY, chart.height()) : null;
   showTip(event, lines);
 }
 
 function leave() {
   cross_line.hidden = true;
   tip.hidden = true;
-}
-
-function release(event) {
-  if (dragged === null) return;
-  const from = Math.min(dragged, placeOf(event)), to = Math.max(dragged, placeOf(event));
-  dragged = null;
-  span.hidden = true;
-  if (to - from < 4) return;
-  zoom(timeAt(Math.max(from, GUTTER)), timeAt(Math.min(to, right())));
-  draw();
 }
 
 function seeAll() {
@@ -56,10 +40,7 @@ function seeAll() {
 function listen() {
   stack.addEventListener("mousemove", hover);
   stack.addEventListener("mouseleave", leave);
-  stack.addEventListener("mousedown", (event) => {
-    if (event.button === 0 && inPlot(placeOf(event))) dragged = placeOf(event);
-  });
-  window.addEventListener("mouseup", release);
+  listenToDrags(draw);
   stack.addEventListener("dblclick", seeAll);
   byId("reset").addEventListener("click", seeAll);
   let width = 0;

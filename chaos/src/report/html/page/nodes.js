@@ -57,6 +57,7 @@ function drawMajority(context, height) {
   label(context, "majority", MAJORITY / 2);
   clipped(context, height, () => {
     bar(context, full.from, full.to, MAJORITY / 2, 3, colours.good, 0.7);
+    for (const span of timeline.majority_unassured ?? []) drawOutage(context, span, "uncertain", colours.doubt);
     for (const span of timeline.majority_starting ?? []) drawOutage(context, span, "not ready", colours.doubt);
     for (const span of timeline.majority_uncertain) drawOutage(context, span, "uncertain", colours.doubt);
     for (const span of timeline.no_majority) drawOutage(context, span, "no majority", colours.bad);
@@ -207,9 +208,10 @@ const holds = ([from, to], at) => from <= at && at < to;
 function tipOfNodes(x, y) {
   const at = timeAt(x);
   if (y < MAJORITY && showsMajority()) {
-    if (timeline.majority_uncertain.some((span) => holds(span, at))) return ["a majority depends on partly up servers"];
+    if (timeline.majority_uncertain.some((span) => holds(span, at))) return ["a majority depends on partly up servers or partly blocked links"];
     if (timeline.majority_starting?.some((span) => holds(span, at))) return ["a majority needs a server that is starting or stopping"];
     const without = timeline.no_majority.find((span) => holds(span, at));
+    if (!without && timeline.majority_unassured?.some((span) => holds(span, at))) return ["possibly no server reaches a majority"];
     return without
       ? ["no majority of the servers is connected", `from ${moment(without[0])} for ${time(without[1] - without[0])}`]
       : ["a majority of the servers is connected"];

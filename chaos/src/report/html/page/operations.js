@@ -116,7 +116,7 @@ function tipOfOperation(place) {
   lines.push(`invoked at ${moment(said[place])}`);
   const server = servers[via[place] - 1], by = server ? ` on ${server}` : "";
   if (fate[place] === OK) lines.push(`${isRefused(place) ? "refused" : "completed"}${by} ${responseTime(place)}`);
-  if (fate[place] === FAILED) lines.push(`failed after ${time(latency[place])}: it had no effect`);
+  if (fate[place] === FAILED) lines.push(`failed after ${time(latency[place])}${data.traffic.counts_commands ? "" : ": it had no effect"}`);
   if (fate[place] === UNKNOWN) lines.push(`${answered ? `indeterminate ${responseTime(place)}` : "no response"}: it may have taken effect`);
   if (damageOf(place)) lines.push(`✕ ${damageOf(place)[1]}`);
   return lines;

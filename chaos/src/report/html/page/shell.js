@@ -24,6 +24,31 @@ function showTip(event, lines) {
   tip.style.top = `${event.clientY + 18 + height > window.innerHeight ? event.clientY - height - 12 : event.clientY + 18}px`;
 }
 
+// Zooms the charts to a span that is dragged with the mouse or a finger, and then calls `zoomed`. `clicked` gets the time of a click.
+function listenToDrags(zoomed, clicked) {
+  const stack = byId("stack"), span = byId("chosen-span");
+  const placeOf = (event) => event.clientX - stack.getBoundingClientRect().left;
+  let start = null;
+  const endsOf = (event) => [start, Math.min(Math.max(placeOf(event), GUTTER), right())].sort((a, b) => a - b);
+  const end = () => { [start, span.hidden] = [null, true]; };
+  stack.addEventListener("pointerdown", (event) => { start = event.button === 0 && inPlot(placeOf(event)) ? placeOf(event) : null; });
+  stack.addEventListener("pointermove", (event) => {
+    if (start === null) return;
+    const [from, to] = endsOf(event);
+    span.hidden = false;
+    Object.assign(span.style, { left: `${from}px`, width: `${to - from}px` });
+  });
+  window.addEventListener("pointercancel", end);
+  window.addEventListener("pointerup", (event) => {
+    if (start === null) return;
+    const [from, to] = endsOf(event);
+    end();
+    if (to - from < 4) return clicked?.(timeAt(from));
+    zoom(timeAt(from), timeAt(to));
+    zoomed();
+  });
+}
+
 // The system's choice, until another is made here.
 function listenToTheme() {
   const button = byId("theme"), root = document.documentElement, system = matchMedia("(prefers-color-scheme: dark)");

@@ -29,7 +29,7 @@ function cards() {
   const shown = [];
   // Acknowledgements are good news only in a run that kept its guarantees.
   const isClean = data.verdict === "pass" && data.damage.length === 0 && acked + refused === sent;
-  if (sent > 0) shown.push([whole(acked), `of ${whole(sent)} ${data.writes} acknowledged`, isClean ? "good" : ""]);
+  if (sent > 0) shown.push([whole(acked), `of ${whole(sent)} ${data.writes} ${data.traffic.counts_commands ? "succeeded" : "acknowledged"}`, isClean ? "good" : ""]);
   if (probe_acked > 0) shown.push([`+ ${whole(probe_acked)}`, `acknowledged ${probe_acked === 1 ? "write" : "writes"} of the probe`]);
   if (refused > 0) shown.push([whole(refused), "refused, as the workload intends"]);
   if (failed > refused) shown.push([whole(failed - refused), "failed"]);
@@ -39,7 +39,7 @@ function cards() {
     const measured = sent > 0 ? data.writes : "reads";
     for (const rank of ["p50", "p95", "p99", "max"]) shown.push([time(latency[`${rank}_us`]), `${rank} latency of ${measured}`]);
   }
-  if (longest_gap_us !== null) shown.push([time(longest_gap_us), `longest stall, at ${moment(longest_gap_at_us)} (excluding outages that faults forced)`]);
+  if (longest_gap_us !== null) shown.push([time(longest_gap_us), `longest outage, at ${moment(longest_gap_at_us)} (not counting excused outages)`]);
   return shown;
 }
 

@@ -16,48 +16,61 @@ function countParts(sorted, edges) {
 }
 
 // An outage is a part of its own: averaged with the burst of retries that follows it, it would vanish.
+// A short part between two outages borrows from the second, since one response in a microsecond is not a rate.
 function edgesOfParts() {
-  const width = widthOfPart(), first = Math.floor(view.from / width) * width;
-  const grid = Array.from({ length: Math.ceil((view.to - first) / width) + 1 }, (_, part) => first + part * width);
-  const cuts = data.outages.flatMap(([from, to]) => [from + 1, to]).filter((at) => at > first && at < grid.at(-1));
-  const isKept = (at, part) => part === 0 || part === grid.length - 1 || cuts.every((cut) => Math.abs(cut - at) >= width / 2);
-  return [...new Set([...grid.filter(isKept), ...cuts])].sort((a, b) => a - b);
+  const width = widthOfPart(), first = (Math.floor(view.from / width) - 1) * width;
+  const grid = Array.from({ length: Math.ceil((view.to - first) / width) + 2 }, (_, part) => first + part * width);
+  const cuts = [];
+  for (const [from, to] of data.outages) {
+    cuts.push(Math.max(from + 1, (cuts.at(-1) ?? -Infinity) + Math.min(to - from, width) / 2), to);
+  }
+  const edges = [...grid.filter((at) => cuts.every((cut) => Math.abs(cut - at) >= width / 2)), ...cuts].sort((a, b) => a - b);
+  return edges.slice(lowerBound(edges, view.from + 1) - 1, lowerBound(edges, view.to) + 1);
 }
 
 function drawThroughput(context, height) {
   const edges = edgesOfParts(), answered = countParts(operations.answered, edges), said = countParts(operations.said, edges);
   const lost = damageKinds.includes("l") ? countParts(operations.lost, edges) : null;
-  return drawRates(context, height, { edges, answered, said, lost });
+  return drawRates(context, height, { edges, answered, said, lost, lostAt: operations.lost });
 }
 
 // Operations a second, in the parts between `edges`. Rates above `limit` may run off the chart.
 function drawRates(context, height, counted, limit = Infinity) {
-  const { edges, answered, said, lost } = rates = counted, parts = said.length;
+  const { edges, answered, said } = rates = counted, parts = said.length, losses = spansOfLosses(counted);
   const peak = Math.max(0, ...answered, ...said), most = nice(Math.min(peak, limit) || 1);
   rates.clippedPeak = peak > most * 1.1 ? peak : null;
   const bottom = height - 6, y = (rate) => Math.max(bottom - rate / most * (bottom - 10), -2);
   for (const share of [0, 0.5, 1]) gridLine(context, rateText(most * share), y(most * share));
-  const area = (counts, colour, alpha) => {
-    context.fillStyle = context.strokeStyle = colour;
-    context.globalAlpha = alpha;
-    outline(context, counts, edges, y);
-    context.lineTo(xOf(edges.at(-1)), bottom);
-    context.lineTo(xOf(edges[0]), bottom);
-    context.fill();
-    context.globalAlpha = 1;
-  };
   clipped(context, height, () => {
     context.lineWidth = 1;
     context.strokeStyle = colours.said;
     outline(context, said, edges, y);
     context.stroke();
-    area(answered, colours.ok, 0.4);
+    context.fillStyle = context.strokeStyle = colours.ok;
     context.lineWidth = 1.5;
     outline(context, answered, edges, y);
     context.stroke();
-    if (lost) area(lost, colours.lost, 0.85);
+    context.lineTo(xOf(edges.at(-1)), bottom);
+    context.lineTo(xOf(edges[0]), bottom);
+    context.globalAlpha = 0.4;
+    context.fill();
+    context.fillStyle = colours.lost;
+    context.globalAlpha = 0.85;
+    for (const [from, to, rate] of losses) {
+      const x = Math.round(xOf(from));
+      context.fillRect(x, y(rate), Math.max(Math.round(xOf(to)) - x, 3), bottom - y(rate));
+    }
   });
-  return { parts };
+  return { parts, peak, losses: JSON.stringify(losses) };
+}
+
+// The start, end and rate of each part with lost writes. Consecutive parts extend only from their first loss to their last.
+function spansOfLosses({ edges, lost, lostAt }) {
+  return (lost ?? []).flatMap((rate, part) => rate === 0 ? [] : [[
+    lost[part - 1] > 0 ? edges[part] : lostAt[lowerBound(lostAt, edges[part])],
+    lost[part + 1] > 0 ? edges[part + 1] : lostAt[lowerBound(lostAt, edges[part + 1]) - 1],
+    rate,
+  ]]);
 }
 
 function outline(context, counts, edges, y) {

@@ -1,6 +1,8 @@
 // The stretch of time that all charts show, and the width that they share.
 
-const GUTTER = timeline?.lanes?.some((lane) => lane.role) ? 116 : 88, MARGIN = 14;
+const gutterWidth = () => timeline?.lanes?.some((lane) => lane.role) ? 116 : 88, MARGIN = 14;
+// The live page learns its lanes later.
+let GUTTER = gutterWidth();
 const full = { from: 0, to: timeline ? Math.max(timeline.end_us, 1000) : 1 };
 const view = { from: full.from, to: full.to, width: 1000 };
 

@@ -6,7 +6,8 @@ let isZoomed = false;
 function drawCharts() {
   full.from = times[0];
   full.to = Math.max(times.at(-1), full.from + 1000);
-  if (about.is_live) {
+  GUTTER = gutterWidth();
+  if (about.is_live && !isZoomed) {
     // The last minute, unless something earlier is looked at.
     view.from = Math.max(Math.min(full.to - LIVE_US, cursor.at - 5e6), full.from);
     view.to = Math.min(view.from + LIVE_US, full.to);
@@ -20,7 +21,13 @@ function drawCharts() {
   byId("reset").hidden = !isZoomed;
 }
 
+// A zoomed view turns the page when the cursor leaves it.
 function drawCursor() {
+  if (isZoomed && (cursor.at < view.from || cursor.at > view.to)) {
+    const shown = view.to - view.from, from = Math.max(Math.min(cursor.at - shown / 10, times.at(-1) - shown), times[0]);
+    Object.assign(view, { from, to: from + shown });
+    drawCharts();
+  }
   byId("cross").hidden = !inPlot(xOf(cursor.at));
   byId("cross").style.left = `${xOf(cursor.at)}px`;
 }
@@ -42,7 +49,6 @@ function endsOfParts() {
   const busy = [...frames.keys()].filter((place) => place > 0 && frames[place].ok > 0);
   const usual = quantile(busy.slice(1).map((place, before) => [frames[place].ok / Math.max(times[place] - times[busy[before]], 1), 1]), 0.5);
   const shown = view.to - view.from, width = Math.min(Math.max(nice(shown / 100), 3 / usual), shown / 12);
-  const isWaiting = (frame) => frame.not_ok > 0 || frame.nodes.some((node) => node.waiting > 0);
   const ends = [0], end = (place) => { if (place > ends.at(-1)) ends.push(place); };
   let last = 0;
   for (const next of [...busy, frames.length]) {
@@ -69,7 +75,9 @@ function drawSummedRates(context, height) {
   // A scale that fits the burst after an outage would flatten the rest.
   const usual = quantile(answered.map((rate, part) => [rate, rate > 0 ? lasted(part) : 0]), 0.8);
   const outages = JSON.stringify(answered.flatMap((rate, part) => rate === 0 && answered[part - 1] > 0 ? [edges.slice(part, part + 2)] : []));
-  return { ...drawRates(context, height, { edges, answered, said, lost: hasLosses ? ratesOf("lost") : null }, 1.5 * usual || Infinity), outages };
+  // A frame counts what happened before its time.
+  const lostAt = frames.filter((frame) => frame.lost > 0).map((frame) => frame.at_us - 1);
+  return { ...drawRates(context, height, { edges, answered, said, lost: hasLosses ? ratesOf("lost") : null, lostAt }, 1.5 * usual || Infinity), outages };
 }
 
 function drawSummedLatency(context, height) {
@@ -116,7 +124,10 @@ function addCharts() {
     showTip(event, chart && frames.length > 0 && inPlot(x) ? chart.tip(x, event.offsetY, chart.height()) : null);
   });
   stack.addEventListener("mouseleave", () => { tip.hidden = true; });
-  stack.addEventListener("click", (event) => { if (inPlot(placeOf(event))) goTo(timeAt(placeOf(event))); });
+  listenToDrags(() => {
+    isZoomed = true;
+    goTo(Math.ceil(view.from));
+  }, goTo);
   byId("reset").addEventListener("click", () => {
     isZoomed = false;
     draw();

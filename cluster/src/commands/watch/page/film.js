@@ -2,7 +2,7 @@
 
 const MOST_FRAMES = 7000, FORGOTTEN = 1000;
 
-let about = { title: "", menu: [], notices: [], violations: [], damage: [], chapters: [] };
+let about = { title: "", menu: [], notices: [], violations: [], damage: [], chapters: [], roles: {} };
 const frames = [], times = [];
 const timeline = { end_us: 0, phases: [], lanes: [], bands: [], no_majority: [], majority_uncertain: [], marks: [], get has_roles() { return about.has_roles; } };
 let hasRefusals = false, hasLosses = false;
@@ -14,6 +14,10 @@ const serversOf = (frame) => frame.nodes.filter((node) => node.kind === "server"
 const hasMajority = (frame) => frame.majority.together.length >= frame.majority.needed;
 const mayHaveMajority = (frame) => frame.majority.possible.length >= frame.majority.needed;
 const isPartlyUp = (node) => node.state === "partly up";
+const hasPending = (frame) => frame.nodes.some((node) => node.waiting > 0 && node.state === "up");
+const isWaiting = (frame) => frame.not_ok > 0 || hasPending(frame);
+const hadLeader = () => timeline.lanes.some((lane) => lane.leads.length > 0);
+const withRole = (name) => servers.includes(name) && about.roles[name] ? `${name} (${about.roles[name]})` : name;
 const hasMet = (node, slot) => node.chosen >= slot || node.accepted.some(([one]) => one >= slot);
 const placeAt = (at) => Math.max(lowerBound(times, at + 1) - 1, 0);
 
@@ -51,7 +55,10 @@ function addToLane(node, from, to) {
   if (!servers.includes(node.name)) {
     servers.push(node.name);
     chosen.push({ at: [], upto: [] });
-    timeline.lanes.push({ node: node.name, kind: "server", up: [], paused: [], starting: [], stopped: {}, deaths: [], leads: [], joined: [] });
+    timeline.lanes.push({
+      node: node.name, get role() { return about.roles[node.name]; },
+      kind: "server", up: [], paused: [], starting: [], stopped: {}, deaths: [], leads: [], joined: [],
+    });
   }
   const place = servers.indexOf(node.name), lane = timeline.lanes[place], steps = chosen[place];
   if (node.state !== "down") stretch(lane.up, from, to);

@@ -77,12 +77,12 @@ function openNodeMenu(name) {
   const others = node.kind === "server" ? servers.filter((other) => other !== name && places.has(other)) : [];
   // Resuming a server does not resume a process that was paused on its own.
   const resume = itemCalled("Resume"), paused = Object.keys(node.stopped).filter((process) => node.stopped[process] === "paused");
-  openMenu(name, items, [name], [...paused.map((process) => entry(`Resume ${process}`, commandOf(resume, [process]), () => perform(resume, [process]))),
+  openMenu(withRole(name), items, [name], [...paused.map((process) => entry(`Resume ${process}`, commandOf(resume, [process]), () => perform(resume, [process]))),
     ...others.map((other) => entry(`Link to ${other} …`, "", () => openLinkMenu(name, other)))]);
 }
 
 function openLinkMenu(a, b) {
-  openMenu(`Link ${a} ↔ ${b}`, about.menu.filter((item) => item.for === "link"), [a, b]);
+  openMenu(`Link ${withRole(a)} ↔ ${withRole(b)}`, about.menu.filter((item) => item.for === "link"), [a, b]);
 }
 
 const nodeAt = (target) => target?.closest("[data-node]:enabled")?.dataset.node;

@@ -8,7 +8,7 @@ function show() {
   if (frames.length === 0) return;
   const step = stepNear(0), frame = step ?? frames[placeAt(cursor.at)], rates = ratesAt(cursor.at);
   drawStage(frame, step ? new Map() : rates, step?.sent.find((sent) => sent.words));
-  showMajority(frame);
+  showBanner(frame);
   showGuide(frames.at(-1));
   showStep(step);
   showReplicas(frame, stepNear(-1));

@@ -20,8 +20,8 @@ function showAbout() {
   byId("say").hidden = about.menu.length === 0 || !isChat();
   byId("speed").hidden = about.chapters.length === 0;
   const sample = (kind, words) => element("span", {}, element("i", { class: kind }), words);
-  const star = about.has_leader_per_key ? " of the probed key" : about.has_roles ? ", where a probe names one" : "";
-  fill(byId("legend"), element("span", {}, `★ leader${star}`),
+  const star = about.has_leader_per_key ? " of the queried key" : about.has_roles ? " of its role or shard" : "";
+  fill(byId("legend"), element("span", { id: "star" }, `★ leader${star}`),
     ...(about.has_roles ? [] : [sample("island", "majority")]),
     ...(isChat()
       ? [sample("chosen", "chosen slot"), sample("accepted", "accepted slot"), sample("beat", "heartbeat")]
@@ -40,30 +40,70 @@ function clientProblem(frame) {
   const balancer = frame.nodes.find((node) => node.kind === "balancer");
   if (!balancer) return null;
   const isCut = (name) => [linkOf(frame, name, balancer.name), linkOf(frame, balancer.name, name)].some((link) => link?.loss >= 1);
-  const state = balancer.state !== "up" ? balancer.state : frame.majority.together.every(isCut) ? "cut off from the majority" : null;
+  const state = balancer.state !== "up" ? balancer.state : frame.majority.possible.every(isCut) ? "cut off from the majority" : null;
   return state && `The balancer is ${state}, so new clients cannot connect.`;
 }
 
-function showMajority(frame) {
-  const { needed, together, possible } = frame.majority, all = serversOf(frame).length, holder = byId("majority");
+// How long an operation's outcome counts as evidence. The chat's own client sends every three seconds.
+const RECENT_US = 4e6;
+
+// What clients experience at the cursor, as a tone, a headline and a sentence. Outcomes from before the faults last changed prove nothing.
+function clientExperience() {
+  const last = placeAt(cursor.at), now = times[last], faultsOf = (frame) => frame.faults.map(([id]) => id).join();
+  const failuresIn = (some) => some.reduce((sum, frame) => sum + frame.not_ok, 0);
+  let first = last + 1;
+  for (let place = last; place >= 0 && frames[place].ok === 0 && times[place] > (times[first] ?? now) - RECENT_US; place--) {
+    if (isWaiting(frames[place])) first = place;
+  }
+  if (now - times[first] >= OUTAGE_US) {
+    const since = `No ${isChat() ? "message has been acknowledged" : "client operation has succeeded"} since ${(times[first] / 1e6).toFixed(1)} s.`;
+    // A client that stops leaves one operation unknown.
+    if (failuresIn(frames.slice(first, last + 1)) > 1) return ["bad", "✕ Unavailable", since];
+    if (hasPending(frames[last])) return ["doubt", "… Clients are waiting", since];
+  }
+  const recent = frames.slice(placeAt(now - RECENT_US), last + 1);
+  const changed = recent.findLastIndex((frame) => faultsOf(frame) !== faultsOf(frames[last]));
+  const evidence = recent.slice(changed < 0 ? 0 : changed + 2);
+  if (!evidence.some((frame) => frame.ok > 0)) return ["idle", "? Availability unknown", "No recent operation shows whether clients are served."];
+  if (failuresIn(evidence) > 1) return ["doubt", "! Partly available", "Some recent client operations failed."];
+  return ["good", "✓ Available", isChat() ? "The chat is available." : "Client operations succeed."];
+}
+
+// Which servers can vote together, by their states and links.
+function describeMajority(frame) {
+  const { needed, together, possible } = frame.majority, all = serversOf(frame).length;
   const absent = absences(frame), voters = absent.reduce((left, { count }) => left - count, all);
-  const isUncertain = !hasMajority(frame) && mayHaveMajority(frame);
+  const hasPartlyUp = serversOf(frame).some(isPartlyUp);
+  const doubt = hasPartlyUp ? "partly up servers, and paxosctl cannot tell which process votes" : "links that block some of their traffic";
   const who = together.length === all ? `All ${all} servers are connected`
-    : isUncertain ? "A majority depends on partly up servers, and paxosctl cannot tell which process votes"
-    : !hasMajority(frame) && serversOf(frame).some(isPartlyUp) ? `At most ${possible.length} of ${all} servers can vote together`
+    : !hasMajority(frame) && mayHaveMajority(frame) ? `A majority depends on ${doubt}`
+    : !hasMajority(frame) && (hasPartlyUp || possible.length > together.length) ? `At most ${possible.length} of ${all} servers can vote together`
     : together.length > 1 ? `${together.length} of ${all} servers are connected${voters < all ? " and vote" : ""} (${together.join(", ")})`
     : voters > 1 ? `No two ${voters < all ? "voting " : ""}servers are connected`
     : voters === 1 ? `Only ${together[0]} can vote` : "No server can vote";
-  const leads = serversOf(frame).some((node) => node.leads && together.includes(node.name));
-  const problem = isChat() && clientProblem(frame);
-  const chat = !hasMajority(frame) ? "New messages are blocked." : problem || (leads ? "The chat is available." : "Electing a leader.");
-  const outside = serversOf(frame).find((node) => node.leads && !(mayHaveMajority(frame) && possible.includes(node.name)));
-  const other = outside ? `${outside.name} is the reported leader, but has no majority.` : "";
-  holder.hidden = all < 2 || about.has_roles;
-  holder.dataset.has = hasMajority(frame);
-  holder.classList.toggle("troubled", isUncertain || (hasMajority(frame) && Boolean(problem)));
-  fill(holder.firstElementChild, isUncertain ? "? Uncertain" : hasMajority(frame) ? "✓ Majority" : "✕ No majority");
-  fill(holder.lastElementChild, `${who}; a majority is ${needed}.${absent.map(({ text }) => text).join("")} ${isChat() ? chat : other}`);
+  return `${who}; a majority is ${needed}.${absent.map(({ text }) => text).join("")}`;
+}
+
+// The headline claims availability only if clients see it. A missing majority comes first, since it explains what they see.
+function showBanner(frame) {
+  let [tone, headline, sentence] = clientExperience();
+  if (serversOf(frame).length > 1 && !about.has_roles) {
+    const leaders = serversOf(frame).filter((node) => node.leads).map((node) => node.name);
+    const outside = !isChat() && leaders.find((name) => !(mayHaveMajority(frame) && frame.majority.possible.includes(name)));
+    const lacksLeader = mayHaveMajority(frame) && hadLeader() && !leaders.some((name) => frame.majority.possible.includes(name));
+    const cause = !mayHaveMajority(frame) && isChat() ? "New messages are blocked."
+      : outside ? `${outside} is the reported leader, but has no majority.`
+      : clientProblem(frame) ?? (lacksLeader && (isChat() ? "Electing a leader." : "No leader is known."));
+    if (!mayHaveMajority(frame)) [tone, headline] = ["bad", "✕ No majority"];
+    else if (tone === "idle") [tone, headline] = hasMajority(frame) ? [cause ? "doubt" : "idle", "Majority"] : ["doubt", "? Uncertain"];
+    else if (tone === "good" && cause) [tone, headline] = ["doubt", "! Partly available"];
+    sentence = `${describeMajority(frame)} ${cause && isChat() ? cause : `${cause || ""} ${sentence}`.trim()}`;
+  }
+  const holder = byId("majority");
+  holder.dataset.tone = tone;
+  fill(holder.firstElementChild, headline);
+  fill(holder.lastElementChild, sentence);
+  byId("star")?.toggleAttribute("hidden", !hadLeader());
 }
 
 // A list that stays at its end unless somebody scrolled back.
@@ -101,7 +141,7 @@ function showCounts(frame, rates) {
     const rate = rates.get(`${from}\n${to}`), link = linkOf(frame, from, to);
     if (from === to || !(rate || link || (servers.includes(from) && servers.includes(to)))) return [];
     const lost = rate?.lost ? rateText(rate.lost) : link?.loss >= 1 ? "all" : "";
-    return [[`${from} → ${to}`, link?.words.join(", ") ?? "healthy", rate ? rateText(rate.count) : "–", lost]];
+    return [[`${withRole(from)} → ${withRole(to)}`, link?.words.join(", ") ?? "healthy", rate ? rateText(rate.count) : "–", lost]];
   }));
   table(byId("counts"), ["link", "state", isChat() ? "messages sent" : "sent", "dropped"], rows);
 }

@@ -116,10 +116,10 @@ let tourAct = null, isTourBusy = false;
 // The stop follows from the frames alone, so it is right after a reload and after faults from elsewhere.
 function currentStop(frame) {
   const start = frames.findLastIndex((one, place) => one.has_client && !frames[place - 1]?.has_client);
-  const wasBlocked = frames.slice(Math.max(start, 0)).some((one) => one.has_client && !hasMajority(one));
+  const wasBlocked = frames.slice(Math.max(start, 0)).some((one) => one.has_client && !mayHaveMajority(one));
   if (frame.faults.length === 0 && hasMajority(frame)) return wasBlocked ? frame.has_client ? TOUR[4] : TOUR_END : TOUR[frame.has_client ? 1 : 0];
   if (!frame.has_client) return TOUR_DETOUR;
-  if (!hasMajority(frame)) return TOUR[3];
+  if (!mayHaveMajority(frame)) return TOUR[3];
   if (wasBlocked || frame.faults.length > 1) return TOUR_DETOUR;
   return serversOf(frame).some((node) => stateOf(frame, node) === "isolated") ? TOUR[2] : TOUR_DETOUR;
 }

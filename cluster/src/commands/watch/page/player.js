@@ -116,12 +116,12 @@ function listenToPlayer() {
     if (menu.open || event.altKey || event.ctrlKey || event.metaKey || event.target.matches("#say input")) return;
     const by = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
     if (by) stepBy(by);
-    else if (event.key === " " && event.target !== byId("quiet")) play();
+    else if (event.key === " " && !event.target.matches("button, #quiet")) play();
     else return;
     event.preventDefault();
   });
-  // Space would otherwise also press the button that was clicked last, or toggle the checkbox.
-  document.addEventListener("keyup", (event) => { if (event.key === " " && !menu.open && event.target.matches("button")) event.preventDefault(); });
+  // Space presses a button that has the keyboard's focus. A clicked control gives up the focus, so that Space plays and pauses.
+  document.addEventListener("click", ({ target, detail }) => { if (detail > 0) target.closest("button")?.blur(); }, { capture: true });
   byId("quiet").addEventListener("click", ({ target, pointerType }) => { if (pointerType) target.blur(); });
   let before = performance.now();
   setInterval(() => {

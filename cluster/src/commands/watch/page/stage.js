@@ -83,7 +83,9 @@ function drawActor(frame, node) {
   actor.style.setProperty("--own", colourOf(node.name));
   actor.style.left = `${x}px`;
   actor.style.top = `${y}px`;
-  fill(actor, element("b", {}, node.leads ? `★ ${node.name}` : node.name), element("span", { class: "state" }, state),
+  fill(actor, element("b", {}, node.leads ? `★ ${node.name}` : node.name),
+    ...(node.kind === "server" && about.roles[node.name] ? [element("small", { class: "role" }, about.roles[node.name])] : []),
+    element("span", { class: "state" }, state),
     ...(node.clock ? [element("small", { class: "doubt" }, `clock ${node.clock}`)] : []),
     ...(node.chosen === null ? [] : progressOf(frame, node)));
 }
