@@ -227,3 +227,12 @@ fn the_index_leads_to_each_page_with_failures_first() {
     let failure = page.find("href=\"./r-b.html\"").expect("the failure");
     assert!(failure < page.find("href=\"./r%20a.html\"").expect("the pass"));
 }
+
+#[test]
+fn the_index_counts_the_faults_of_a_run_without_details() {
+    let run = result(&passing());
+    let faults = format!(" · {} fault", run.faults.len());
+    assert!(!run.faults.is_empty());
+    let page = html_index([(&run.without_details(), Some("run.html".into()))]);
+    assert!(page.contains(&faults), "{page}");
+}

@@ -493,11 +493,10 @@ pub fn mode_name(world: ExecutionMode) -> &'static str {
 }
 
 impl RunResult {
-    /// Drops the large parts of the result, keeping its verdict, reasons, traffic and assertions.
+    /// Drops the large parts of the result, keeping its verdict, reasons, faults, traffic and assertions.
     pub fn without_details(mut self) -> RunResult {
         self.replicas.clear();
         self.groups.clear();
-        self.faults.clear();
         self.windows.clear();
         self.clients.clear();
         self.calls.clear();
