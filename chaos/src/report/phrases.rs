@@ -30,6 +30,7 @@ pub(crate) fn facts(result: &RunResult) -> Vec<String> {
             .clone()
             .filter(|system| *system != result.plan),
     );
+    facts.extend((result.planted.iter()).map(|bug| format!("injected bug {bug}")));
     if result.servers > 0 {
         facts.push(count(result.servers as u64, "server"));
         if !result.traffic.counts_commands {
@@ -114,7 +115,7 @@ pub fn explain_violation(violation: &Violation) -> Vec<String> {
     lines
 }
 
-/// Number of gaps that are listed; the JSON has all.
+/// Number of gaps that are listed, which are the longest; the JSON has all.
 const MAX_GAPS: usize = 5;
 
 /// Label of the longest gap, which excludes periods in which faults made every acknowledgement impossible.
@@ -127,7 +128,11 @@ pub(crate) fn ack_gaps(windows: &[WindowRow]) -> Vec<String> {
         return Vec::new();
     }
     let mut lines = vec!["periods of 500 ms or more without an acknowledgement:".to_owned()];
-    lines.extend(windows.iter().take(MAX_GAPS).map(|window| {
+    let mut longest = Vec::from_iter(windows);
+    longest.order_by(|window| Reverse(window.to_us.saturating_sub(window.from_us)));
+    longest.truncate(MAX_GAPS);
+    longest.order_by(|window| window.from_us);
+    lines.extend(longest.into_iter().map(|window| {
         let due = if window.owed { "an outage" } else { "excused" };
         // The table of faults has their details.
         let faults = window.fault_ids();
@@ -143,7 +148,10 @@ pub(crate) fn ack_gaps(windows: &[WindowRow]) -> Vec<String> {
         )
     }));
     if windows.len() > MAX_GAPS {
-        lines.push(format!("and {} more", windows.len() - MAX_GAPS));
+        lines.push(format!(
+            "and {} more, none longer",
+            windows.len() - MAX_GAPS
+        ));
     }
     lines
 }
