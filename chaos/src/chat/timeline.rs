@@ -28,7 +28,7 @@ pub fn timeline(context: &ChatContext, result: &RunResult) -> Timeline {
         majority_starting: Vec::new(),
         majority_uncertain: Vec::new(),
         majority_unassured: clamp_spans(context.connectivity.maybe_no_majority(), history.end_us),
-        has_roles: false,
+        has_majority: true,
         probe: None,
         no_majority: clamp_spans(context.connectivity.surely_no_majority(), history.end_us),
         chosen: (history.servers.iter())

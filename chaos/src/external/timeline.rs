@@ -36,7 +36,7 @@ pub fn timeline(context: &Context, result: &RunResult) -> Timeline {
         majority_starting: clamp_spans(context.connectivity.majority_starting(), history.end_us),
         majority_uncertain: clamp_spans(context.connectivity.majority_uncertain(), history.end_us),
         majority_unassured: clamp_spans(context.connectivity.maybe_no_majority(), history.end_us),
-        has_roles: context.connectivity.layout.is_structured,
+        has_majority: context.connectivity.layout.is_one_majority(),
         probe: Some(probe::client_name(context.plan)),
         chosen: Vec::new(),
         marks: marks(result, history.end_us),

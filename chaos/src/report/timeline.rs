@@ -37,8 +37,8 @@ pub struct Timeline {
     pub(crate) majority_uncertain: Vec<(u64, u64)>,
     /// Periods in which possibly no quorum was available, so that the checks excuse an outage.
     pub(crate) majority_unassured: Vec<(u64, u64)>,
-    /// Whether roles, shards or a tolerance take the place of a majority of all servers.
-    pub(crate) has_roles: bool,
+    /// Whether a majority of all servers is the system's quorum.
+    pub(crate) has_majority: bool,
     /// The name of the probe's lane, if the traffic summary omits its operations.
     pub(crate) probe: Option<String>,
     pub(crate) operations: OpColumns,

@@ -84,6 +84,11 @@ impl Layout {
         self.groups.iter().all(Group::has_quorum)
     }
 
+    /// Whether a majority of all servers is the system's quorum.
+    pub fn is_one_majority(&self) -> bool {
+        !self.is_structured && self.is_quorum_system()
+    }
+
     /// Whether no group has more unhealthy servers than it tolerates.
     pub fn has_quorums(&self, is_healthy: impl Fn(&str) -> bool) -> bool {
         self.quorums().all(|group| {

@@ -30,8 +30,8 @@ pub struct PageInfo {
     pub title: String,
     /// `None` for the chat.
     pub system: Option<String>,
-    /// Whether roles, shards or a tolerance take the place of a majority of all servers.
-    pub has_roles: bool,
+    /// Whether a majority of all servers is the system's quorum.
+    pub has_majority: bool,
     /// The role or shard of each server that has one.
     pub roles: BTreeMap<String, String>,
     /// Whether each key has its own leader, of which only one is probed.
@@ -78,7 +78,7 @@ pub struct Violation {
 impl PageInfo {
     pub fn set_topology(&mut self, system: &System, servers: u16) {
         let layout = system.layout(servers);
-        self.has_roles = layout.is_structured;
+        self.has_majority = layout.is_one_majority();
         let names = layout.groups.iter().flat_map(|group| &group.servers);
         self.roles = names
             .filter_map(|name| Some((name.clone(), sanitize(layout.label(name)?))))

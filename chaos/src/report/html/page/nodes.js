@@ -6,7 +6,7 @@ const laneHeight = (lane) =>
   lane.kind === "server" ? (membersChange ? 40 : 26) : lanes.length > 40 ? 12 : 18;
 const laneName = (lane) => lane.role ? `${lane.node} ${lane.role}` : lane.node;
 const MAJORITY = 14;
-const showsMajority = () => servers.length > 1 && !timeline.has_roles;
+const showsMajority = () => servers.length > 1 && timeline.has_majority;
 
 function laneTops() {
   let top = MAJORITY + 4;

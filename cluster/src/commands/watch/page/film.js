@@ -4,7 +4,7 @@ const MOST_FRAMES = 7000, FORGOTTEN = 1000;
 
 let about = { title: "", menu: [], notices: [], violations: [], damage: [], chapters: [], roles: {} };
 const frames = [], times = [];
-const timeline = { end_us: 0, phases: [], lanes: [], bands: [], no_majority: [], majority_uncertain: [], marks: [], get has_roles() { return about.has_roles; } };
+const timeline = { end_us: 0, phases: [], lanes: [], bands: [], no_majority: [], majority_uncertain: [], marks: [], get has_majority() { return about.has_majority; } };
 let hasRefusals = false, hasLosses = false;
 const servers = [], chosen = [];
 const data = { get violations() { return about.violations; } };

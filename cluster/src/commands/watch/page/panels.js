@@ -20,9 +20,9 @@ function showAbout() {
   byId("say").hidden = about.menu.length === 0 || !isChat();
   byId("speed").hidden = about.chapters.length === 0;
   const sample = (kind, words) => element("span", {}, element("i", { class: kind }), words);
-  const star = about.has_leader_per_key ? " of the queried key" : about.has_roles ? " of its role or shard" : "";
+  const star = about.has_leader_per_key ? " of the queried key" : Object.keys(about.roles).length > 0 ? " of its role or shard" : "";
   fill(byId("legend"), element("span", { id: "star" }, `★ leader${star}`),
-    ...(about.has_roles ? [] : [sample("island", "majority")]),
+    ...(about.has_majority ? [sample("island", "majority")] : []),
     ...(isChat()
       ? [sample("chosen", "chosen slot"), sample("accepted", "accepted slot"), sample("beat", "heartbeat")]
       : [sample("beat", "packets")]));
@@ -87,7 +87,7 @@ function describeMajority(frame) {
 // The headline claims availability only if clients see it. A missing majority comes first, since it explains what they see.
 function showBanner(frame) {
   let [tone, headline, sentence] = clientExperience();
-  if (serversOf(frame).length > 1 && !about.has_roles) {
+  if (serversOf(frame).length > 1 && about.has_majority) {
     const leaders = serversOf(frame).filter((node) => node.leads).map((node) => node.name);
     const outside = !isChat() && leaders.find((name) => !(mayHaveMajority(frame) && frame.majority.possible.includes(name)));
     const lacksLeader = mayHaveMajority(frame) && hadLeader() && !leaders.some((name) => frame.majority.possible.includes(name));

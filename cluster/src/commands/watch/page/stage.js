@@ -103,7 +103,7 @@ function progressOf(frame, node) {
 
 // An island under the servers that are a majority.
 function hull(frame, em) {
-  if (about.has_roles || !hasMajority(frame) || serversOf(frame).length < 2) return [];
+  if (!about.has_majority || !hasMajority(frame) || serversOf(frame).length < 2) return [];
   const points = frame.majority.together.map((name) => `${places.get(name).x},${places.get(name).y}`).join(" ");
   return [shape("polygon", { class: "hull", points, "stroke-width": 8.2 * em })];
 }
