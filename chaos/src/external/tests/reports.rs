@@ -144,7 +144,7 @@ fn client_data_is_escaped_in_every_report() {
 
     // A code block may contain anything except its closing fence.
     let mut fence = None;
-    for line in result.markdown().lines() {
+    for line in result.markdown().lines().map(str::trim_start) {
         let ticks = line.len() - line.trim_start_matches('`').len();
         match fence {
             None if ticks >= 3 => fence = Some(ticks),

@@ -2,7 +2,7 @@
 
 use super::{Block, Blocks, Document, Value};
 use crate::report::table::{ReportTable, TableCell, Tone};
-use crate::report::text::{count, sanitize};
+use crate::report::text::{count, escape_ci_commands, sanitize};
 use crate::saved::result::Verdict;
 
 /// The width of a code block on most repository hosts, in columns.
@@ -97,16 +97,27 @@ impl MarkdownWriter {
     fn item(&mut self, level: usize, text: &str) {
         // An item that is indented beyond its list would be code.
         let depth = self.levels.partition_point(|&open| open < level);
-        let (indent, mut lines) = ("  ".repeat(depth), text.lines());
-        let mut item = format!("{indent}- {}\n", escaped(lines.next().unwrap_or_default()));
-        // Further lines quote a program's output, such as a traceback.
-        let output = Vec::from_iter(lines.map(sanitize));
-        if !output.is_empty() {
-            let block = code_block("text", &output.join("\n"));
-            let lines = block.trim_end().lines();
-            item.extend(lines.map(|line| format!("{indent}  {line}\n")));
+        let (indent, mut item) = ("  ".repeat(depth), String::new());
+        // A further line that is indented, or has a bar as its margin, quotes a program's output.
+        let lines = Vec::from_iter(text.lines().enumerate());
+        let is_quote =
+            |&(index, line): &(usize, &str)| index > 0 && line.starts_with([' ', '\t', '|']);
+        for chunk in lines.chunk_by(|one, next| is_quote(one) == is_quote(next)) {
+            let lines = chunk.iter().map(|(_, line)| *line);
+            let block = if is_quote(&chunk[0]) {
+                code_block("text", &Vec::from_iter(lines.map(sanitize)).join("\n"))
+            } else {
+                Vec::from_iter(lines.map(escaped)).join("<br>")
+            };
+            for line in block.trim_end_matches('\n').split('\n') {
+                let marker = if item.is_empty() { '-' } else { ' ' };
+                item += &format!("{indent}{marker} {line}\n");
+            }
         }
-        if self.add(&item) {
+        if item.is_empty() {
+            return;
+        }
+        if self.add(&escape_ci_commands(&item)) {
             self.levels.truncate(depth);
             self.levels.push(level);
         }

@@ -30,7 +30,14 @@ fn failures_come_first_and_the_rest_is_collapsed() {
 #[test]
 fn no_text_is_markup_and_no_cell_ends_early() {
     let text = every_outcome().markdown();
-    assert!(!text.contains("<img") && !text.contains('\u{1b}'), "{text}");
+    let is_ci_command = |line: &str| line.trim_start().starts_with("::");
+    assert!(
+        !text.contains('\u{1b}') && !text.lines().any(is_ci_command),
+        "{text}"
+    );
+    // Nothing in a code block is markup.
+    let text = String::from_iter(text.split("```").step_by(2));
+    assert!(!text.contains("<img"), "{text}");
     assert!(text.contains("\\|\\`\\*&lt;img src=x&gt;"), "{text}");
     let mut columns = 0;
     for line in text.lines() {
@@ -56,7 +63,7 @@ fn quoted_output_is_a_code_block_in_its_item() {
         "tests failed\n| def test_a\n| ```".to_owned();
     let text = result.markdown();
     let item = "  - example: tests failed\n    ````text\n    | def test_a\n    | ```\n    ````\n";
-    assert!(text.contains(item) && !text.contains("<br>"), "{text}");
+    assert!(text.contains(item), "{text}");
 }
 
 #[test]
