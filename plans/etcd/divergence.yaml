@@ -34,7 +34,7 @@ system:
         body = {"success": [put(n) for n in range(start, start + 100)]}
         urllib.request.urlopen(sys.argv[1], json.dumps(body).encode())
     ' http://{ip}:2379/v3/kv/txn
-  # A client for docs/your-system.md#client-protocol. It uses the HTTP gateway of its own server.
+  # A client for docs/reference/clients.md#client-protocol. It uses the HTTP gateway of its own server.
   clients:
     run: |
       python3 -u -c '

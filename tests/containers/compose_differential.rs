@@ -2,7 +2,7 @@
 //!
 //! A generated project must yield the same nodes as the single resolved file that Compose prints for it.
 //! `COMPOSE_SEEDS=0..400` chooses the projects. About 3 % of them, and none of the default range, show the
-//! known difference that `docs/compose.md` describes under "Several files".
+//! known difference that `docs/design/containers.md` describes under "Several files".
 
 #[path = "compose_differential/generator.rs"]
 mod generator;

@@ -1,4 +1,4 @@
-<!-- The jars of a Kafka release's libs/ that the built-in Kafka needs. docs/systems.md shows how to fetch them. -->
+<!-- The jars of a Kafka release's libs/ that the built-in Kafka needs. docs/design/systems.md shows how to fetch them. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>paxosctl</groupId>

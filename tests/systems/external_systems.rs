@@ -53,7 +53,7 @@ const MANUAL: [&str; 4] = [
     "redis/sentinel-",
 ];
 
-/// Plans that occasionally meet real bugs of Debian's versions in real time (docs/systems.md).
+/// Plans that occasionally meet real bugs of Debian's versions in real time (docs/design/systems.md).
 const SIMULATED: [&str; 2] = ["nats/leader-kill.yaml", "zookeeper/leader-kill.yaml"];
 
 inventory::submit!(Tests(|| {

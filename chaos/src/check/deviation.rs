@@ -1,4 +1,4 @@
-//! Finds the first point at which a wait made a run deviate from its plan. docs/plans.md states the rule under "Deviations".
+//! Finds the first point at which a wait made a run deviate from its plan. docs/design/scheduling.md states the rule under "Deviations".
 //!
 //! The run loop records every wait. A step's actual time is its planned time plus its waits, so that the ordinary jitter of a
 //! machine changes no comparison. The rule has no exceptions: if it flags a harmless wait, remove the wait in `schedule::order`.

@@ -2,7 +2,7 @@
 //! verdict. [`spec`] declares every check. [`checker`] is the entry point: it runs the checks of the run's system, and returns an
 //! [`Examination`], from which `verdict::decide` draws the verdict.
 //!
-//! docs/chat.md and docs/checks.md define the promises P1 to P9 that they cite.
+//! docs/reference/chat.md and docs/reference/checks.md define the promises P1 to P9 that they cite.
 
 mod ack_gaps;
 pub(crate) mod ack_latency;

@@ -1,4 +1,4 @@
-//! The selectors and effects of faults on calls. docs/call-faults.md describes them.
+//! The selectors and effects of faults on calls. docs/reference/faults.md describes them.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -67,7 +67,7 @@ impl ParamSpec {
     }
 }
 
-/// The table of all fault kinds in docs/plans.md.
+/// The table of all fault kinds in docs/reference/faults.md.
 pub fn manual_table() -> String {
     let mut table = "| fault | effect | keys |\n|---|---|---|\n".to_owned();
     for &kind in KINDS {

@@ -1,6 +1,6 @@
 //! Interprets the calls of a run's load against what was usual for their names before the first fault.
 //!
-//! The closing phase and the checks share these definitions. docs/calls.md gives them to users.
+//! The closing phase and the checks share these definitions. docs/reference/calls.md gives them to users.
 
 mod services;
 #[cfg(test)]

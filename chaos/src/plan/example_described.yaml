@@ -15,7 +15,7 @@ system: etcd                      # a built-in name, or a file relative to the p
 #          reads: serializable}   # `reads` is an option of the etcd client
 # system: {use: my-kv.yaml, ok: {status: [200, 202]}, failed: {has: /error}}   # options of the HTTP client
 # system: {maelstrom: "./my-node", latency: 10ms, spread: uniform, topology: line}   # a Maelstrom
-#          node: see docs/maelstrom.md; its servers are n0, n1, …; further optional keys:
+#          node: see docs/reference/maelstrom.md; its servers are n0, n1, …; further optional keys:
 #          first: n1, fast: true, log: [stderr, sent, received], max_txn_length: 4, max_writes_per_key: 16
 workload: register                # or set, log, queue, counter, list-append, rw-register; default: the
                                   # system's first workload

@@ -36,7 +36,7 @@ pub(super) fn reject_manifest(lines: &[&str], file: FileId, errors: &mut Diagnos
         return false;
     };
     let help = "write a system description with one role for each Deployment or StatefulSet: \
-                see \"From Kubernetes manifests\" in docs/topologies.md";
+                see \"From Kubernetes manifests\" in docs/reference/containers.md";
     let message = "this is a Kubernetes manifest, which paxosctl does not import";
     errors.error_with_help(*kind, message, help);
     true

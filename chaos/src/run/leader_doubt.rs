@@ -25,7 +25,7 @@ impl LeaderDoubt {
             }
         };
         ResolveError(format!(
-            "{doubt} {when}; see \"Restarted leaders\" in topologies.md"
+            "{doubt} {when}; see \"Restarted leaders\" in docs/reference/descriptions.md"
         ))
     }
 }

@@ -6,7 +6,7 @@
 //! sent once: nothing with an indeterminate outcome is retried.
 //!
 //! An operation has *failed* only if an error occurred before anything was sent, or if the response says so. Every
-//! other error is *indeterminate* (P9 in docs/checks.md). The class of a failure follows from the server's error code: see
+//! other error is *indeterminate* (P9 in docs/reference/checks.md). The class of a failure follows from the server's error code: see
 //! `stream::OpError`. An operation is sent again only if it was provably not applied: an etcd request with an expired token,
 //! and a redirected Redis command.
 

@@ -1,5 +1,5 @@
-//! Checkers for the chat's safety and liveness properties, which use only the history. docs/chat.md and
-//! docs/checks.md define the promises P1 to P9 that they cite.
+//! Checkers for the chat's safety and liveness properties, which use only the history. docs/reference/chat.md and
+//! docs/reference/checks.md define the promises P1 to P9 that they cite.
 //!
 //! Checks know nothing of a replica's internals. They work from the logs and the events of servers and clients, and
 //! reapply the session rule instead of trusting the servers' session table.

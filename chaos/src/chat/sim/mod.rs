@@ -9,7 +9,7 @@
 //! and across two.
 //!
 //! The WAL format, group commit, checkpoints, recovery, the setting aside of corrupt WALs and the requests of a membership
-//! change are the real code. docs/chat.md lists what is not simulated, and docs/contributing.md the tests of each item.
+//! change are the real code. docs/design/chat.md lists what is not simulated, and docs/contributing.md the tests of each item.
 
 mod actions;
 mod ambient_noise;

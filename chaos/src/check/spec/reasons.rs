@@ -184,7 +184,7 @@ impl ReasonCode {
         format!("remedy ({}): {}", self.code(), REASONS[self as usize].3)
     }
 
-    /// The table of reasons in `docs/troubleshooting.md`.
+    /// The table of reasons in `docs/reference/reasons.md`.
     pub fn manual_table() -> String {
         let rows = REASONS.iter();
         let rows = rows

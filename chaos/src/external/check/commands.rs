@@ -1,4 +1,4 @@
-//! The verdicts of a description's own commands. Each check has its command's name. docs/commands.md gives the rules.
+//! The verdicts of a description's own commands. Each check has its command's name. docs/design/commands.md gives the rules.
 
 use paxosctl_text::{count, message, sanitize, time, timestamp, truncate};
 

@@ -1,4 +1,4 @@
-//! The calls that the switch has observed. A *call* is a request on a TCP connection and its response. docs/calls.md defines the terms.
+//! The calls that the switch has observed. A *call* is a request on a TCP connection and its response. docs/reference/calls.md defines the terms.
 
 use std::fmt;
 

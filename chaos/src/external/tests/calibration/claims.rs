@@ -27,7 +27,7 @@ pub fn level(name: &str) -> Claim {
     Claim::Isolation(Level::named(name).expect("an isolation level"))
 }
 
-/// Whether every history that satisfies `stronger` satisfies `weaker`: the order that docs/checks.md gives.
+/// Whether every history that satisfies `stronger` satisfies `weaker`: the order that docs/reference/checks.md gives.
 pub fn implies(model: Model, stronger: Claim, weaker: Claim) -> bool {
     use SessionOrder::{Only, Sequential, Session};
     let ignores_claims = model.has_fixed_claim() || model == Model::Echo;

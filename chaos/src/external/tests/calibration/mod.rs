@@ -173,7 +173,7 @@ fn collections() -> impl Iterator<Item = Model> {
     models().into_iter().filter(|model| model.is_collection())
 }
 
-/// Whether a violation of the claim looks like one of `monotonic-reads`, which is not claimed (docs/checks.md).
+/// Whether a violation of the claim looks like one of `monotonic-reads`, which is not claimed (docs/design/checkers.md).
 fn is_ambiguous(model: Model, claim: Claim) -> bool {
     use Guarantee::{MonotonicWrites, WritesFollowReads};
     let constrains_writes = matches!(

@@ -2,7 +2,7 @@
 //!
 //! Every command is an [`Entry`], and every execution is begun and ended in `execution`. `load` decides what runs during
 //! the faults, `stages` what runs before and after them, `checks` runs the final checks, `services` follows what the load's calls
-//! reached, and `restarts` decides when a long load runs again. docs/commands.md gives the rules.
+//! reached, and `restarts` decides when a long load runs again. docs/design/commands.md gives the rules.
 
 mod checks;
 mod execution;

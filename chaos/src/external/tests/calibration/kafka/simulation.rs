@@ -1,4 +1,4 @@
-//! Runs the product's generator against the reference broker, with clients that follow docs/kafka-workload.md.
+//! Runs the product's generator against the reference broker, with clients that follow docs/reference/kafka-workload.md.
 //!
 //! Without a bug, the run uses every freedom that Kafka has: transactions interleave, offsets have gaps, polls end
 //! anywhere, rebalances redeliver records, commits of offsets fail, and requests and responses are lost. A bug strikes
