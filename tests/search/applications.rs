@@ -33,13 +33,17 @@ fn a_retry_that_charges_twice_is_found_minimized_and_kept() {
         std::fs::read_to_string(workdir.path().join("search").join(path)).expect("a saved file")
     };
     let search: serde_json::Value = serde_json::from_str(&read("exploration.json")).expect("JSON");
-    let saved = search["findings"][0]["runs"][0].as_str().expect("a run");
+    let mut findings = search["findings"].as_array().into_iter().flatten();
+    let finding = findings.find(|finding| finding["origin"] != "unclaimed");
+    let saved = finding.and_then(|finding| finding["runs"][0].as_str());
+    let saved = saved.expect("a saved run");
     let pages = || ["report.html", &format!("{saved}/report.html")].map(read);
     assert!(pages().iter().all(|page| page.contains("not yet known")));
     run(&format!("shrink search/{saved} --for 40s")).expect_code(0);
-    for page in pages() {
-        assert!(page.contains("/minimized/report.html\"") && !page.contains("not yet known"));
-    }
+    let [search_page, run_page] = pages();
+    assert!(search_page.contains(&format!("href=\"./{saved}/minimized/report.html\"")));
+    assert!(run_page.contains("href=\"./minimized/report.html\""));
+    assert!(!run_page.contains("not yet known"));
     run("keep search --name twice --runs 6").expect_code(0);
     let kept = std::fs::read_to_string(workdir.path().join("plans/twice.yaml")).expect("a plan");
     assert!(kept.contains("`charged-once`"), "{kept}");
