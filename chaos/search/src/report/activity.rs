@@ -10,7 +10,6 @@ use crate::explore::{SCREENING, mentions_protocol};
 use paxosctl_engine::report::table::{ReportTable, Tone};
 use paxosctl_engine::report::text::{count, grouped};
 use paxosctl_engine::saved::result::{CheckId, Verdict};
-use paxosctl_engine::workload::Model;
 
 use super::coverage::row;
 
@@ -73,8 +72,9 @@ impl Exploration {
                 )
             }));
         }
-        // An application need have neither a leader nor replicas.
-        let is_application = self.workloads.contains_key(Model::Commands.as_str());
+        // An application, which its own commands check, need have neither a leader nor replicas.
+        let mut checks = self.checks.keys();
+        let is_application = checks.any(|name| CheckId::named(name) == CheckId::Command);
         let unless_application = |text: &str| (!is_application).then(|| text.to_owned());
         let changes = activity.leader_changes.map(grouped);
         let changes = changes.or_else(|| unless_application("unknown without a `leader` query"));
