@@ -1,4 +1,4 @@
-//! Decides whether to trust a leader probe that names a server which has restarted.
+//! Decides whether to trust a leader query that names a server which has restarted.
 //!
 //! Until their election timeout, followers still name a leader that has restarted, and a fault on the leader would hit a
 //! follower. The server's own vote settles the question. If a probe never yields such a vote, its answer counts once the system
@@ -24,7 +24,7 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// A command with one of these placeholders is run once per server.
 const SERVER_PLACEHOLDERS: [&str; 5] = ["{ip}", "{name}", "{i}", "{dir}", "{rank}"];
 
-/// A leader probe, and what it is asked about.
+/// A leader query, and what it is asked about.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LeaderProbe<'a> {
     pub command: &'a Command,
@@ -195,7 +195,7 @@ impl LeaderEvidence {
         if !trust.counts_votes() {
             self.rejected_at.insert(server.clone(), monotonic());
             return Err(format!(
-                "the leader probe names {server}, which has restarted and has not named itself since; see \"Restarted leaders\" in topologies.md"
+                "the leader query names {server}, which has restarted and has not named itself since; see \"Restarted leaders\" in docs/reference/descriptions.md"
             ));
         }
         if trust == Trust::Presumed {

@@ -37,7 +37,7 @@ enum Search {
     Position(PositionRound),
 }
 
-/// One round of a leader probe.
+/// One round of a leader query.
 #[derive(Debug)]
 struct LeaderRound {
     command: Command,
@@ -108,7 +108,7 @@ impl Leaders {
                 Some(command) => {
                     self.ask_leader(command, None, Some(key.clone()), &client_servers, nodes)
                 }
-                None => Err("there is no leader probe".to_owned()),
+                None => Err("there is no leader query".to_owned()),
             },
         };
         self.add_probe(search, query.map(ServerQuery::unknown))
@@ -174,7 +174,7 @@ impl Leaders {
         }
     }
 
-    /// Starts a leader probe for the running servers among `asked`, or once if it names no single server.
+    /// Starts a leader query for the running servers among `asked`, or once if it names no single server.
     fn ask_leader(
         &mut self,
         command: Command,
@@ -252,7 +252,7 @@ impl Leaders {
             let counts = round.candidates.contains_key(leader) && nodes.is_running(leader) && !has_restarted;
             if !counts {
                 round.problem = Some(format!(
-                    "the leader probe named {leader}, which was not one of its running servers throughout"
+                    "the leader query named {leader}, which was not one of its running servers throughout"
                 ));
             }
             counts
@@ -265,7 +265,7 @@ impl Leaders {
         if is_late {
             round
                 .problem
-                .get_or_insert_with(|| "the leader probe named no server in time".into());
+                .get_or_insert_with(|| "the leader query named no server in time".into());
         }
         is_late || round.pending.is_empty()
     }
@@ -341,9 +341,9 @@ pub fn poll(
         return resolve(&line).map(Ok);
     };
     Some(match done.outcome() {
-        Err(reason) => Err(format!("the leader probe failed ({reason})")),
-        Ok(line) if line.is_empty() => Err("the leader probe printed nothing".into()),
+        Err(reason) => Err(format!("the leader query failed ({reason})")),
+        Ok(line) if line.is_empty() => Err("the leader query printed nothing".into()),
         Ok(line) => resolve(&done.answer)
-            .ok_or_else(|| format!("the leader probe printed `{line}`, which names no server")),
+            .ok_or_else(|| format!("the leader query printed `{line}`, which names no server")),
     })
 }

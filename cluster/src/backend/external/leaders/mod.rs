@@ -28,7 +28,7 @@ pub use terms::Terms;
 
 #[derive(Debug, Default)]
 pub struct Leaders {
-    /// `None` if the description has no leader probe.
+    /// `None` if the description has no leader query.
     tracker: Option<LeaderTracker>,
     roles: RoleLeaders,
     /// The host of the probes that run on demand, once one has run.

@@ -1,4 +1,4 @@
-//! Runs the leader probe for one node, again and again or as one process that keeps running.
+//! Runs the leader query for one node, again and again or as one process that keeps running.
 
 use std::time::Duration;
 
@@ -122,14 +122,14 @@ impl LeaderQuery {
         let line = batch.lines.last().map(|it| mask_output(it));
         match batch.done {
             Some(done) if !done.is_well() => Some(format!(
-                "the leader probe failed ({}): {}",
+                "the leader query failed ({}): {}",
                 done.status,
                 line.unwrap_or_default()
             )),
             Some(_) if self.silent_since.is_some() => {
-                Some("the leader probe printed nothing".into())
+                Some("the leader query printed nothing".into())
             }
-            _ => line.map(|line| format!("the leader probe printed `{line}`")),
+            _ => line.map(|line| format!("the leader query printed `{line}`")),
         }
     }
 }

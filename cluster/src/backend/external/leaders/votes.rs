@@ -1,4 +1,4 @@
-//! Turns the output of a leader probe's runs into one vote. This state machine does no I/O.
+//! Turns the output of a leader query's runs into one vote. This state machine does no I/O.
 //!
 //! Normally there is one run at a time, and its last line is the vote. After a server has restarted, that run may hold an outdated
 //! view or a dead connection, so a second run supersedes it. A probe may take seconds to start, so the superseded run keeps voting
