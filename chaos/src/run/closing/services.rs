@@ -18,6 +18,8 @@ pub(super) struct Services {
     failures: u64,
     /// Whether a key that had not been used before has failed without a fault. Then only a key's own success shows that it works.
     has_bad_key: bool,
+    /// Whether a `cas` has been answered. A client need not support it, and may say so with an error.
+    has_cas: bool,
     /// Whether a deletion has succeeded, and the latest if it ended in an error.
     deletion: (bool, Option<Operation>),
     /// By the key as JSON.
@@ -141,6 +143,8 @@ impl Services {
         match function {
             OpKind::Acquire | OpKind::Release => self.note_lock(client, &done),
             OpKind::Enqueue | OpKind::Dequeue => self.note_queue(client, &done),
+            OpKind::Cas if !done.is_error => self.has_cas = true,
+            OpKind::Cas if !self.has_cas => return,
             OpKind::Delete | OpKind::Remove => {
                 self.deletion = (
                     self.deletion.0 || is_ok,
@@ -382,6 +386,8 @@ mod tests {
             ("0 write k ok, 0 delete k ok, 0 delete k error", true),
             ("0 write k ok, 0 delete k error", false),
             ("0 write k ok, 0 cas k refused", false),
+            ("0 write k ok, 0 cas k error", false),
+            ("0 write k ok, 0 cas j refused, 0 cas k error", true),
             (&format!("{cycle}, 1 acquire k refused"), true),
             (&format!("1 acquire k refused, {cycle}"), false),
             (
