@@ -34,8 +34,23 @@ pub fn search_path() -> OsString {
             dirs.push(dir);
         }
     }
+    bypass_wrappers(&mut dirs, Path::new(POSTGRESQL));
     // None of these has a colon.
     std::env::join_paths(dirs).unwrap_or(path)
+}
+
+/// If the PostgreSQL server comes from a directory below `versions`, moves that directory before Debian's wrappers of the client
+/// programs. Each is a Perl script that takes several times as long as the program itself.
+fn bypass_wrappers(dirs: &mut [PathBuf], versions: &Path) {
+    let is_wrapper = |file| fs::read_link(file).is_ok_and(|target| target.ends_with("pg_wrapper"));
+    let wrappers = dirs.iter().position(|dir| is_wrapper(dir.join("psql")));
+    let server = (dirs.iter()).position(|dir| is_program(&dir.join("postgres")));
+    if let Some((wrappers, server)) = wrappers.zip(server)
+        && wrappers < server
+        && dirs[server].starts_with(versions)
+    {
+        dirs[wrappers..=server].rotate_right(1);
+    }
 }
 
 /// A command that runs outside the hosts. In a simulation it is part of the execution, so it gets none of the caller's variables.
@@ -247,6 +262,32 @@ mod tests {
         }
         let newest = dir.path().join("15/bin");
         assert_eq!(newest_version(dir.path()), Some(newest));
+    }
+
+    #[test]
+    fn debians_postgresql_precedes_its_wrappers_unless_the_user_has_another() {
+        use std::os::unix::fs::symlink;
+        let root = tempfile::tempdir().expect("a directory");
+        for (link, target) in [
+            ("bin/psql", "../share/pg_wrapper"),
+            ("versions/15/postgres", "/bin/sh"),
+            ("own/postgres", "/bin/sh"),
+        ] {
+            let link = root.path().join(link);
+            fs::create_dir_all(link.parent().expect("a parent")).expect("a directory");
+            symlink(target, link).expect("a link");
+        }
+        let dirs =
+            |names: &str| Vec::from_iter(names.split(' ').map(|name| root.path().join(name)));
+        for (before, after) in [
+            ("home bin sbin versions/15", "home versions/15 bin sbin"),
+            ("own bin versions/15", "own bin versions/15"),
+            ("bin own versions/15", "bin own versions/15"),
+        ] {
+            let mut path = dirs(before);
+            bypass_wrappers(&mut path, &root.path().join("versions"));
+            assert_eq!(path, dirs(after));
+        }
     }
 
     #[test]
