@@ -27,7 +27,8 @@ mod http1;
 pub(crate) mod http_status;
 mod input;
 pub mod jsonl;
-mod leaders;
+mod leader_cache;
+pub(crate) mod leaders;
 pub(crate) mod login;
 mod main_loop;
 mod mariadb;
@@ -188,8 +189,7 @@ fn run_client<P: Protocol>(protocol: P, args: SpeakArgs) -> Result<Exit, Failure
             },
             own,
             timeout: args.timeout,
-            leader: Cell::new(None),
-            failed: Cell::new(None),
+            leader: leader_cache::LeaderCache::default(),
             names_sessions: std::env::var_os(jsonl::SESSIONS_ENV).is_some(),
             // With `--talk-to leader`, the harness does not know the server until it is reported.
             reported_server: Cell::new((args.talk_to == TalkTo::Own).then_some(own)),

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::address::{Address, server_name};
 use super::args::{ReadFrom, TalkTo};
 use super::jsonl::{ClientResponse, Outcome, Request};
+use super::leader_cache::LeaderCache;
 use super::operation::{Model, describe_supported};
 use super::protocol::Protocol;
 use super::stream::OpError;
@@ -34,10 +35,7 @@ pub struct WorkerContext<P> {
     /// Index of the client's own server.
     pub own: usize,
     pub timeout: Duration,
-    /// Cached result of the last leader discovery.
-    pub leader: Cell<Option<usize>>,
-    /// The most recent leader that turned out not to lead, or did not respond.
-    pub failed: Cell<Option<usize>>,
+    pub leader: LeaderCache,
     /// The server that the harness believes the client is connected to.
     pub reported_server: Cell<Option<usize>>,
     /// Whether responses include a session id.
@@ -227,12 +225,8 @@ impl<P: Protocol> Worker<P> {
 
     async fn leader(&self) -> Result<usize, String> {
         let shared = &self.shared;
-        if let Some(leader) = shared.leader.get() {
-            return Ok(leader);
-        }
-        let leader = P::find_leader(&shared.protocol, &shared.servers, shared.failed.get()).await?;
-        shared.leader.set(Some(leader));
-        Ok(leader)
+        let find = async |failed| P::find_leader(&shared.protocol, &shared.servers, failed).await;
+        shared.leader.get_or_find(find).await
     }
 
     /// Chooses the server for a channel's next connection.
@@ -261,7 +255,7 @@ impl<P: Protocol> Worker<P> {
         match shared.protocol.connect(&shared.servers[server]).await {
             Ok(connection) => Ok((server, connection)),
             Err(reason) => {
-                self.invalidate_leader(server);
+                self.shared.leader.invalidate(server);
                 Err(OpError::Unreached(reason))
             }
         }
@@ -270,7 +264,7 @@ impl<P: Protocol> Worker<P> {
     /// Drops a channel's connection. Its next operation reconnects.
     fn disconnect(&mut self, channel: Channel) {
         if let Some(server) = self.close(channel) {
-            self.invalidate_leader(server);
+            self.shared.leader.invalidate(server);
         }
     }
 
@@ -279,14 +273,6 @@ impl<P: Protocol> Worker<P> {
         let (server, _) = self.connections[channel as usize].take()?;
         self.session += 1;
         Some(server)
-    }
-
-    /// Clears the cached leader, unless another worker has already found a new one.
-    fn invalidate_leader(&self, server: usize) {
-        if self.shared.leader.get() == Some(server) {
-            self.shared.leader.set(None);
-            self.shared.failed.set(Some(server));
-        }
     }
 
     /// The session of an operation on this channel, if the harness asks for it.
