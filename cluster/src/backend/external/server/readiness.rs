@@ -6,6 +6,7 @@ use std::net::{SocketAddrV4, TcpStream};
 use std::time::Duration;
 
 use paxosctl_engine::system::{Command, ReadinessProbe};
+use paxosctl_sim::guest::is_simulated;
 
 use super::Server;
 use super::diagnose::ListenAddrs;
@@ -22,6 +23,9 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(50);
 /// The pause after a failed probe is this multiple of the probe's duration, to limit the load on a starting server.
 const PAUSE_FACTOR: u32 = 4;
+/// A command takes almost no virtual time, but much real time. In a simulation it counts with a duration in this range.
+const SIMULATED_COMMAND: (Duration, Duration) =
+    (Duration::from_millis(5), Duration::from_millis(50));
 /// Upper bound of that pause: a probe that hung for seconds must not delay the next probe for longer still.
 const MAX_PAUSE: Duration = Duration::from_millis(500);
 /// A server that listens only on unexpected ports for this long was probably configured to.
@@ -132,7 +136,12 @@ impl Prober {
                     self.last = reason;
                     let now = monotonic();
                     let waited = now - self.begun.unwrap_or(now);
-                    self.retry_at = now + retry_pause(waited, now - self.probed_at);
+                    let mut took = now - self.probed_at;
+                    if is_simulated() && matches!(ready, ReadinessProbe::Run(_)) {
+                        took =
+                            took.max((waited / 8).clamp(SIMULATED_COMMAND.0, SIMULATED_COMMAND.1));
+                    }
+                    self.retry_at = now + retry_pause(waited, took);
                     return false;
                 }
             }
