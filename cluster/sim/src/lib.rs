@@ -17,6 +17,7 @@ pub mod lineage;
 pub mod mount_table;
 mod placement;
 pub mod platform;
+pub mod preallocation;
 pub mod stdio;
 mod summary;
 mod supervisor;
@@ -41,7 +42,7 @@ pub use symbols::with_inlined;
 pub const PRIVATE_DIR: &str = "/dev/shm";
 
 /// Increases with each release whose emulation changes executions.
-pub const EMULATION_VERSION: u32 = 7;
+pub const EMULATION_VERSION: u32 = 8;
 
 /// The parameters of one simulation.
 #[derive(Debug, Default)]

@@ -9,6 +9,7 @@ use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::libc;
 use nix::unistd::{Whence, lseek64};
+use paxosctl_sim::preallocation::MIN_SPARSE_BYTES;
 
 use super::durability::SECTOR;
 use super::filesystem::FileSystem;
@@ -16,9 +17,6 @@ use super::fuse_protocol::ROOT;
 use super::fuse_protocol::Response;
 use super::inodes::errno;
 use super::undo_log::{punch_hole, read_fully};
-
-/// A larger preallocation stays a hole in the backing file. On tmpfs, real pages would take a tenth of the CPU time of a run of etcd.
-const MIN_SPARSE_BYTES: u64 = 16 << 20;
 
 /// Maximum number of bytes saved for undoing a truncation.
 const MAX_UNDO_BYTES: u64 = 1 << 30;

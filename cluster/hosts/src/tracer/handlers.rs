@@ -11,6 +11,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigHandler, SigSet, Signal, signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::stat::stat;
+use paxosctl_sim::preallocation::extend_sparsely;
 
 use super::arch::ABI;
 use super::children::{BIRTH_CALLS, Children, is_kill_call};
@@ -263,6 +264,12 @@ impl Tracer {
         }
         match (call.number, running) {
             (libc::SYS_sync | libc::SYS_syncfs, _) => return self.sync_disk(notification),
+            (libc::SYS_fallocate, _) => {
+                let file = || self.proc.duplicate(thread, call.args[0] as c_int);
+                if extend_sparsely(&call.args, file) {
+                    return Answer::Return(Ok(0));
+                }
+            }
             (libc::SYS_execve | libc::SYS_execveat, _) => return self.follow_exec(notification),
             (libc::SYS_setsockopt, _) => self.record(thread, Gap::PacketTimestamps),
             (libc::SYS_io_uring_setup, _) if uring::is_polled(thread, &call) => {

@@ -2,6 +2,7 @@
 //!
 //! The tracer is a process beside the host. A [`seccomp`] filter notifies it of these calls, and [`handlers`] answers them.
 //! It also observes the crashes of [`children`], and makes the [`stdout`](paxosctl_sim::stdio) of new programs flush each line.
+//! On a plain disk, it keeps a server's large [preallocations](paxosctl_sim::preallocation) sparse.
 //!
 //! # Clocks
 //!

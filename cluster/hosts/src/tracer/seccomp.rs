@@ -5,6 +5,7 @@ use std::os::fd::{FromRawFd, OwnedFd};
 use nix::errno::Errno;
 use nix::libc::{self, c_long, c_ulong, sock_filter, sock_fprog};
 use paxosctl_sim::lineage::CRASH_SIGNALS;
+use paxosctl_sim::preallocation::MIN_SPARSE_BYTES;
 
 use super::arch::ABI;
 use super::children::{BIRTH_CALLS, GO_CPU_SET_BYTES, KILL_CALLS};
@@ -26,6 +27,7 @@ impl Syscall {
             }
             libc::SYS_execve
             | libc::SYS_execveat
+            | libc::SYS_fallocate
             | libc::SYS_sync
             | libc::SYS_syncfs
             | libc::SYS_rt_sigaction
@@ -110,6 +112,10 @@ pub fn install(
     }
     if children || flushes_lines {
         reported.extend(BIRTH_CALLS.map(|call| (call, Vec::new())));
+    }
+    if children && !syncs {
+        let is_large = has(3, !(MIN_SPARSE_BYTES as u32 - 1));
+        reported.push((libc::SYS_fallocate, vec![one_of(1, [0]), is_large]));
     }
     if children {
         reported.push((

@@ -7,6 +7,7 @@ use super::file_times::{Change, Identity, Timestamp};
 use super::{Answer, Call, Outcome, SUCCESS};
 use crate::abi::sysno::Sysno::*;
 use crate::platform;
+use crate::preallocation::extend_sparsely;
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::layout::Region;
 use crate::supervisor::machine::Machine;
@@ -239,6 +240,11 @@ impl Machine {
     pub(super) fn change_contents(&mut self, call: &Call) -> Answer {
         if call.is_harness {
             return Ok(Outcome::Native);
+        }
+        let file = || (self.processes[call.process].descriptors).duplicate(call.int(0));
+        if call.name == fallocate && extend_sparsely(&call.args, file) {
+            self.touch_target(call, Target::fd(call.args[0]), Change::Contents);
+            return SUCCESS;
         }
         let result = match self.execute(call, call.name, &[]) {
             Err(Errno::EOPNOTSUPP) if call.name == fallocate => self.allocate_like_ext4(call)?,
