@@ -59,5 +59,6 @@ pub mod internal {
         set_directory, take_lookup_hits, take_payload,
     };
     pub use crate::net::observer::{Effects, SegmentObserver, TcpSegment};
+    pub use crate::process::unreaped_cpu_time;
     pub use crate::rootfs::{ROOTFS, list_in_image};
 }

@@ -27,6 +27,8 @@ pub struct ProcStat {
     pub start_ticks: u64,
     /// CPU time used so far by the process, or by the one thread.
     pub cpu: Duration,
+    /// CPU time of the children that it has waited for.
+    pub(crate) reaped_cpu: Duration,
 }
 
 /// Length of a clock tick (`USER_HZ`).
@@ -115,17 +117,19 @@ fn parse(text: &str) -> Option<ProcStat> {
     let (_, rest) = text.rsplit_once(") ")?;
     let mut fields = rest.split_ascii_whitespace();
     let state = fields.next()?.chars().next()?;
-    // Fields 5 (group), 14 and 15 (user and system time), 20 (threads), 22 (start).
+    // Fields 5 (group), 14 and 15 (user and system time), 16 and 17 (those of children), 20 (threads), 22 (start).
     let group = fields.nth(1)?.parse().ok()?;
-    let (user, system): (u32, u32) = (fields.nth(8)?.parse().ok()?, fields.next()?.parse().ok()?);
-    let threads = fields.nth(4)?.parse().ok()?;
+    let mut time = |skipped| Some(TICK * fields.nth(skipped)?.parse::<u32>().ok()?);
+    let (cpu, reaped_cpu) = (time(8)? + time(0)?, time(0)? + time(0)?);
+    let threads = fields.nth(2)?.parse().ok()?;
     let start_ticks = fields.nth(1)?.parse().ok()?;
     Some(ProcStat {
         state,
         group,
         threads,
         start_ticks,
-        cpu: TICK * user + TICK * system,
+        cpu,
+        reaped_cpu,
     })
 }
 
@@ -135,7 +139,7 @@ mod tests {
 
     #[test]
     fn reads_a_stat_line_whatever_the_name() {
-        let line = "4242 (a) b (c) T 1 4242 7 0 -1 4194304 90 0 0 0 1 2 0 0 20 0 3 0 987654 1 2 3";
+        let line = "4242 (a) b (c) T 1 4242 7 0 -1 4194304 90 0 0 0 1 2 3 4 20 0 3 0 987654 1 2 3";
         assert_eq!(
             parse(line),
             Some(ProcStat {
@@ -144,6 +148,7 @@ mod tests {
                 threads: 3,
                 start_ticks: 987_654,
                 cpu: Duration::from_millis(30),
+                reaped_cpu: Duration::from_millis(70),
             })
         );
         assert_eq!(parse("garbage"), None);

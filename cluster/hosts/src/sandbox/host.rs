@@ -562,6 +562,9 @@ impl InitProcess {
     fn kill_and_wait(&mut self, disk: Option<&Disk>) {
         // Init is our child, so its PID is not reused until we reap it.
         if self.0.as_raw() > 0 {
+            if !paxosctl_sim::guest::is_simulated() && kill(self.0, Signal::SIGSTOP).is_ok() {
+                crate::process::count_unreaped(self.0.as_raw().unsigned_abs());
+            }
             let _ = kill(self.0, Signal::SIGKILL);
             if let Some(disk) = disk {
                 disk.power_off();

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
+use paxosctl_hosts::internal::unreaped_cpu_time;
 
 use super::job::{Job, charge};
 use crate::process::cpu_wait::{MachineTicks, machine_ticks};
@@ -228,7 +229,7 @@ fn cpu_time() -> Duration {
     let usages = [UsageWho::RUSAGE_SELF, UsageWho::RUSAGE_CHILDREN].map(getrusage);
     let times = usages.into_iter().flatten();
     let us = times.map(|usage| (usage.user_time() + usage.system_time()).num_microseconds());
-    Duration::from_micros(us.sum::<i64>().unsigned_abs())
+    Duration::from_micros(us.sum::<i64>().unsigned_abs()) + unreaped_cpu_time()
 }
 
 /// The bytes that can be allocated without swapping, within this process's control group if that has a limit.
