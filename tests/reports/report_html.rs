@@ -102,7 +102,9 @@ fn small_run_is_drawn_completely_and_text_is_escaped() {
         "{dom}"
     );
     assert!(dom.contains("</span>I am s3 &lt;/script&gt;"), "{dom}");
-    assert!(!dom.contains("<img") && !dom.contains("<!--"), "{dom}");
+    // The page's only comments enclose the cause, which a minimization replaces.
+    let comments = dom.matches("<!--").count();
+    assert!(!dom.contains("<img") && comments == 2, "{dom}");
     let source = fs::read_to_string(&page).expect("the page");
     assert!(!source.contains(INJECTION_TEXT) && !source.contains("<img"));
     for outside in ["http:", "https:", "src=\"", "@import", "url("] {

@@ -33,8 +33,13 @@ survives: {survives}
 }
 
 fn explore(options: &str) -> Vec<&str> {
-    let fixed = "explore store.yaml --failover 150ms --jobs 4 --seed 1";
-    fixed.split(' ').chain(options.split(' ')).collect()
+    let fixed = "explore store.yaml --failover 150ms --seed 1";
+    let jobs = (!options.contains("--jobs")).then_some("--jobs=4");
+    fixed
+        .split(' ')
+        .chain(jobs)
+        .chain(options.split(' '))
+        .collect()
 }
 
 fn saved_report(workdir: &Workdir, dir: &str) -> Json {
@@ -84,7 +89,8 @@ fn an_unwritable_report_is_refused_before_the_search() {
 fn a_finding_is_saved_as_a_plan_that_fails_and_that_the_next_search_repeats() {
     require(&[Need::Hosts]);
     let workdir = with_store("[kill]");
-    let options = "--fail-fast --shrink-for 1s --out out --report junit=junit.xml";
+    // With one job, no run of the search can show the bug before the trial of `kill` alone.
+    let options = "--jobs 1 --fail-fast --shrink-for 1s --out out --report junit=junit.xml";
     let out = workdir.run(&explore(options));
     assert!(
         out.expect_code(1).stdout.contains("under kill alone"),
@@ -107,6 +113,63 @@ fn a_finding_is_saved_as_a_plan_that_fails_and_that_the_next_search_repeats() {
     assert_eq!(next["strategies"]["inherited"], 1, "{next}");
     assert_eq!(next["kinds"]["kill"]["status"], "left-out");
     assert_no_processes(&workdir);
+}
+
+/// Searches a store that prints the random token of its preparation, and returns the directory.
+fn assert_prepared_once(options: &str) -> Workdir {
+    require(&[Need::Hosts]);
+    let workdir = with_store("[kill]");
+    let script = "#!/bin/sh\nstat -c '%i %y %z' token >&2; cat token; exec \"$@\"\n";
+    workdir.write_script("start.sh", script);
+    let description = fs::read_to_string(workdir.path().join("store.yaml")).expect("a file");
+    let keys = "  prepare: {run: \"sh -c 'echo token $(od -N8 -An /dev/urandom) >token'\", reuse: true}\n  start: \"{here}/start.sh ";
+    workdir.write_file("store.yaml", &description.replace("  start: \"", keys));
+    let options = format!("--runs 1 --no-shrink --out out{options}");
+    workdir.run(&explore(&options)).expect_code(1);
+    let tokens = ["only-kill", "only-kill-again"].map(|run| {
+        let log = workdir
+            .path()
+            .join("out/runs")
+            .join(run)
+            .join("nodes/s1/output.log");
+        let log = fs::read_to_string(log).expect("a log");
+        log.lines()
+            .find(|line| line.starts_with("token "))
+            .expect("a token")
+            .to_owned()
+    });
+    assert_eq!(tokens[0], tokens[1]);
+    assert!(
+        !entries(&workdir, "out")
+            .iter()
+            .any(|name| name.starts_with("paxosctl-"))
+    );
+    workdir
+}
+
+#[apply(slow!)]
+fn runs_share_their_prepared_data() {
+    assert_prepared_once("");
+}
+
+#[apply(slow!)]
+fn a_simulated_run_replays_without_the_copy_of_its_prepared_data() {
+    let workdir = assert_prepared_once(" --sim --no-coverage");
+    let replay = workdir.run(&[
+        "run",
+        "--sim",
+        "--no-shrink",
+        "--report=json",
+        "out/runs/only-kill",
+    ]);
+    let result: Json = serde_json::from_str(&replay.expect_code(1).stdout).expect("JSON");
+    let mut checks = result["checks"].as_array().expect("checks").iter();
+    let check = checks.find(|check| check["property"] == "replay");
+    assert_eq!(
+        check.expect("a comparison")["outcome"],
+        "holds",
+        "{result:#}"
+    );
 }
 
 #[apply(slow!)]

@@ -204,6 +204,7 @@ fn not_for(path: &[&str], class: &[SystemClass]) -> Option<(SystemClass, &'stati
             (SystemClass::Maelstrom, PAUSE_HINT),
         ],
         ["events" | "require" | "forbid" | "release" | "fail_fast" | "observe"]
+        | ["cluster", "shortcuts"]
         | ["expect", "growth"] => &[
             (SystemClass::TheChat, DESCRIBED_HINT),
             (SystemClass::Maelstrom, DESCRIBED_HINT),

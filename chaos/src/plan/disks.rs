@@ -1,9 +1,9 @@
-//! The facilities that a plan requires of its servers: breakable disks, skewable clocks, output triggers and observed calls.
+//! The facilities that a plan requires of its servers: breakable disks, skewable clocks, output triggers, observed calls and a tracked leader.
 
 use paxosctl_faults::host::HostFault;
 
-use super::{Activity, DiskKind, Fault, Plan};
-use crate::fault::{DiskDamage, FaultEffect};
+use super::{Activity, DiskKind, Fault, Plan, TriggerEvent};
+use crate::fault::{DiskDamage, FaultEffect, NodeSelector};
 use crate::system::ProtocolSpec;
 
 impl Plan {
@@ -64,6 +64,21 @@ impl Plan {
         let is_clock_fault =
             |effect| matches!(effect, FaultEffect::Machine(HostFault::Clock { .. }));
         self.effects().any(is_clock_fault)
+    }
+
+    /// Whether only the report needs the leader, because the plan has faults and none depends on it. A cluster without planned faults
+    /// may get manual ones.
+    pub fn only_reports_leader(&self) -> bool {
+        let needs_leader = |fault: &Fault| {
+            let has_role =
+                (fault.spec.on.parts().iter()).any(|nodes| matches!(nodes, NodeSelector::Role(_)));
+            let watches_leader = fault.when.as_ref().is_some_and(|when| {
+                when.watched_role().is_some()
+                    || matches!(when.event, TriggerEvent::LeaderChanged(_))
+            });
+            fault.spec.needs_tracked_leader() || has_role || watches_leader
+        };
+        !self.faults.is_empty() && self.random.is_empty() && !self.faults.iter().any(needs_leader)
     }
 
     /// The operator actions whose `server_args` the servers get.

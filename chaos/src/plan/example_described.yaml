@@ -27,6 +27,7 @@ cluster:
   # clocks: {s3: +1h}             # clock skew from the start
   # members: 1                    # only s1 starts; the others join through an action, such as do: {add: s2}
   # addresses: dynamic            # nodes find each other by name; default: if the faults need that
+  # shortcuts: true               # the description may skip slow work, through {shortcuts}; default: false
   clients: {ann: any, bob: s3}    # join at the start, bob connected to s3; or [ann, bob]
 traffic:                          # a client that acts without joining is also present from the start
   - {at: 1s, as: ann, write: {x: 1}}

@@ -44,6 +44,7 @@ mod node_names;
 mod overrides;
 mod partition_shapes;
 mod path_suggestions;
+mod preparation;
 pub mod probe;
 mod project;
 mod raw;
@@ -367,6 +368,9 @@ pub struct Cluster {
     /// The number of servers that form the cluster, if the others join later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<u16>,
+    /// The value of `{shortcuts}`, by which a description may skip slow work that seldom matters.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub takes_shortcuts: bool,
 }
 
 /// The kind of storage under a server's directory.

@@ -155,6 +155,7 @@ keys! {
     RawCluster, "`cluster`", free: false, {
         servers: "servers", first_leader: "first_leader", clients: "clients", ports: "ports",
         disk: "disk", clocks: "clocks", roles: "roles", addresses: "addresses", members: "members",
+        shortcuts: "shortcuts",
     }
 }
 

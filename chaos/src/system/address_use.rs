@@ -51,6 +51,7 @@ impl Description {
         let members = layout.find(role).map_or(&[][..], |group| &group.servers);
         let uses = |node: &Host, own: Option<&Host>, texts: &[String]| {
             let placeholders = Placeholders {
+                takes_shortcuts: false,
                 only: None,
                 description: self,
                 servers: &servers,

@@ -123,6 +123,9 @@ pub struct RequiredProgram {
 pub struct ServerSpec {
     /// Commands that run once, on an empty directory.
     pub prepare: Vec<Command>,
+    /// Whether the data that `prepare` leaves may be copied between runs.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_reusable: bool,
     /// Written before the first start only.
     pub files_once: Vec<FileTemplate>,
     /// Written before each start.
@@ -159,6 +162,7 @@ impl ServerSpec {
         };
         ServerSpec {
             prepare: overrides.prepare.unwrap_or_default(),
+            is_reusable: overrides.is_reusable,
             files_once: overrides.files_once.unwrap_or_default(),
             files: overrides.files.unwrap_or_default(),
             start: overrides.start.unwrap_or(vec![image_default]),
@@ -228,6 +232,9 @@ impl StopSignal {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Overrides {
     pub prepare: Option<Vec<Command>>,
+    /// A property of `prepare`, which is replaced with it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_reusable: bool,
     pub files_once: Option<Vec<FileTemplate>>,
     pub files: Option<Vec<FileTemplate>>,
     pub start: Option<Vec<Process>>,
@@ -248,7 +255,9 @@ pub struct Overrides {
 impl Overrides {
     /// Merges `other`, which takes precedence. Files, environment variables and dependencies accumulate.
     pub(crate) fn merge(&mut self, other: Overrides) {
-        self.prepare = other.prepare.or(self.prepare.take());
+        if other.prepare.is_some() {
+            (self.prepare, self.is_reusable) = (other.prepare, other.is_reusable);
+        }
         for (files, added) in [
             (&mut self.files_once, other.files_once),
             (&mut self.files, other.files),
@@ -279,6 +288,7 @@ impl From<ServerSpec> for Overrides {
             |all: &Vec<Process>| all.iter().any(|process| !process.command.0.is_empty());
         Overrides {
             prepare: Some(spec.prepare).filter(|all| !all.is_empty()),
+            is_reusable: spec.is_reusable,
             files_once: Some(spec.files_once).filter(|all| !all.is_empty()),
             files: Some(spec.files).filter(|all| !all.is_empty()),
             start: Some(spec.start).filter(has_command),

@@ -53,6 +53,8 @@ pub struct Placeholders<'a> {
     pub concurrency: u32,
     /// The value of `{workload}`.
     pub workload: Model,
+    /// The value of `{shortcuts}`.
+    pub takes_shortcuts: bool,
     /// Looks up a variable of the caller's environment for `{secret:NAME}`.
     pub secret: &'a dyn Fn(&str) -> Option<String>,
 }
@@ -163,6 +165,7 @@ impl Placeholders<'_> {
             NAME_OR_IP => self.name_or_ip(node),
             "dir" => self.dir.to_owned(),
             "concurrency" => self.concurrency.to_string(),
+            "shortcuts" => self.takes_shortcuts.to_string(),
             "workload" => {
                 // Probes know only the workloads of clients.
                 let mut models = [&self.workload]

@@ -193,6 +193,7 @@ impl Description {
         self.only.extend(narrowed.only);
         let own = self.only.entry(role.to_owned()).or_default();
         (own.prepare, own.start, own.restart) = (edited.prepare, edited.start, edited.restart);
+        own.is_reusable = edited.is_reusable;
         (own.files, own.files_once) = (edited.files, edited.files_once);
         result
     }

@@ -22,6 +22,9 @@ const GRACE: Duration = Duration::from_millis(100);
 const POLL_INTERVAL: Duration = Duration::from_millis(80);
 /// Polling interval for the leader itself. It can be longer because the other servers report a new leader.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// If this environment variable is set, all intervals are longer by this factor.
+pub(crate) const SLOW_POLLS_ENV: &str = "PAXOSCTL_SLOW_POLLS";
+pub(crate) const SLOW_POLLS_FACTOR: u32 = 4;
 
 /// One server's view of the leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -145,6 +148,7 @@ pub async fn follow<P: Protocol, E>(
             address,
             witness,
             interval: poll_interval(witnesses.len()),
+            factor: std::env::var_os(SLOW_POLLS_ENV).map_or(1, |_| SLOW_POLLS_FACTOR),
             // Witnesses other than the servers are all polled at the full rate.
             current_leader: (witnesses == &servers[..]).then(|| current_leader.clone()),
             sender: sender.clone(),
@@ -180,6 +184,8 @@ struct ViewPoller<P> {
     address: Address,
     witness: usize,
     interval: Duration,
+    /// The factor on all intervals.
+    factor: u32,
     current_leader: Option<Rc<Cell<Option<usize>>>>,
     sender: mpsc::UnboundedSender<(usize, Result<LeaderView, String>)>,
 }
@@ -193,7 +199,7 @@ impl<P: Protocol> ViewPoller<P> {
             if last_view.take().is_some() || is_refusal(&reason) {
                 let _ = self.sender.send((self.witness, Err(reason)));
             }
-            sleep(POLL_INTERVAL).await;
+            sleep(POLL_INTERVAL * self.factor).await;
         }
     }
 
@@ -219,12 +225,12 @@ impl<P: Protocol> ViewPoller<P> {
                 .current_leader
                 .as_ref()
                 .and_then(|current_leader| current_leader.get());
-            sleep(match current_leader {
+            let interval = match current_leader {
                 Some(leader) if leader == self.witness => LEADER_POLL_INTERVAL,
                 Some(_) => self.interval,
                 None => POLL_INTERVAL,
-            })
-            .await;
+            };
+            sleep(interval * self.factor).await;
         }
     }
 }

@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use nix::sys::statvfs::statvfs;
+use paxosctl_engine::plan::Plan;
 
-use crate::private_fs;
+use crate::state::private_dir;
+use crate::{private_fs, redact};
 
 const SHM_DIR: &str = "/dev/shm";
 /// Free memory must be this multiple of the required size, to leave space for others.
@@ -44,6 +46,15 @@ impl ScratchDir {
             .process_group(0)
             .spawn()?;
         Ok(ScratchDir { dir, remover })
+    }
+
+    /// Creates a directory on disk for the data of a plan's servers: in `parent`, unless the data may hold secrets.
+    ///
+    /// # Errors
+    /// The directory cannot be created.
+    pub fn for_servers(plan: &Plan, parent: &Path) -> io::Result<ScratchDir> {
+        let private = redact::needs_private_dir(plan).then(private_dir::root);
+        ScratchDir::new(u64::MAX, private.as_deref().unwrap_or(parent))
     }
 
     pub fn dir(&self) -> &Path {

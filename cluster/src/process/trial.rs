@@ -2,14 +2,17 @@
 //! report; the reports of the few trials that are kept are rendered afterwards.
 
 use std::cell::{Cell, RefCell};
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 const TRIAL_ENV: &str = "PAXOSCTL_TRIAL";
 const FAULTS_UNTIL_ENV: &str = "PAXOSCTL_TRIAL_FAULTS_UNTIL_US";
 const KNOWN_FAILURE_ENV: &str = "PAXOSCTL_TRIAL_KNOWN_FAILURE";
+const PREPARED_ENV: &str = "PAXOSCTL_TRIAL_PREPARED";
 
 thread_local! {
+    static PREPARED_STORE: RefCell<Option<PathBuf>> = RefCell::new(std::env::var_os(PREPARED_ENV).map(PathBuf::from));
     static KNOWN_FAILURES: RefCell<Vec<String>> = RefCell::new(Vec::from_iter(std::env::var(KNOWN_FAILURE_ENV)));
     static IS_TRIAL: Cell<bool> = Cell::new(std::env::var_os(TRIAL_ENV).is_some());
 }
@@ -59,4 +62,18 @@ pub(crate) fn set_known_failures(checks: Vec<String>) {
 /// Whether this thread executes a trial for a bug that has outlasted all retries of this check command.
 pub(crate) fn is_known_failure(check: &str) -> bool {
     is_trial() && KNOWN_FAILURES.with_borrow(|checks| checks.iter().any(|it| it == check))
+}
+
+/// Lets a trial share its prepared data with the others that get this directory.
+pub(crate) fn share_prepared(command: &mut Command, store: &Path) {
+    command.env(PREPARED_ENV, store);
+}
+
+/// Like [`share_prepared`], for the trials on this thread.
+pub(crate) fn set_prepared_store(store: PathBuf) {
+    PREPARED_STORE.set(Some(store));
+}
+
+pub(crate) fn prepared_store() -> Option<PathBuf> {
+    PREPARED_STORE.with_borrow(Clone::clone)
 }

@@ -269,6 +269,7 @@ fn plan(model: Model, claim: Claim) -> Plan {
             balancer_port: None,
             server_port: None,
             is_dynamic: false,
+            takes_shortcuts: false,
             members: None,
         },
         traffic: Vec::new(),

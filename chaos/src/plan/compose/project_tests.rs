@@ -466,6 +466,7 @@ fn servers_may_listen_on_different_ports() {
         ip: format!("10.0.0.{number}"),
     });
     let placeholders = Placeholders {
+        takes_shortcuts: false,
         only: None,
         absent: &[],
         newcomers: &[],

@@ -7,7 +7,7 @@ use crate::system::{BuiltIn, Description};
 use crate::units::{ParseError, closest};
 
 /// Placeholders without an argument.
-const SIMPLE_PLACEHOLDERS: [&str; 9] = [
+const SIMPLE_PLACEHOLDERS: [&str; 10] = [
     "name",
     "i",
     "ip",
@@ -17,6 +17,7 @@ const SIMPLE_PLACEHOLDERS: [&str; 9] = [
     "shared",
     "concurrency",
     "workload",
+    "shortcuts",
 ];
 /// Placeholders that take a port after a colon.
 const WITH_A_PORT: [&str; 3] = ["servers", "others", "server"];

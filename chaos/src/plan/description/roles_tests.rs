@@ -63,6 +63,7 @@ pub(super) fn expand(plan: &Plan, node: &str, text: &str) -> String {
     };
     let servers: Vec<Host> = plan.servers().iter().map(|name| host(name)).collect();
     let placeholders = Placeholders {
+        takes_shortcuts: false,
         only: None,
         absent: &[],
         newcomers: &[],

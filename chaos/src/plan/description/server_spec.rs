@@ -151,8 +151,10 @@ pub(super) fn read_overrides(
     known: &PlaceholderScope,
 ) -> Overrides {
     let awaited = raw.after.filter(|entry| entry.value.is_map());
+    let (prepare, is_reusable) = prepare_entries(reader, raw.prepare);
     let mut overrides = Overrides {
-        prepare: command_list(reader, raw.prepare, known),
+        prepare: command_list(reader, prepare, known),
+        is_reusable,
         files_once: raw.files_once.map(|entry| read_files(reader, entry, known)),
         files: raw.files.map(|entry| read_files(reader, entry, known)),
         start: raw.start.and_then(|entry| read_processes(reader, entry, known)),
@@ -177,6 +179,24 @@ pub(super) fn read_overrides(
     let has_options = overrides.options != NodeOptions::default();
     overrides.env.take_if(|env| env.is_empty() && has_options);
     overrides
+}
+
+/// The commands of `prepare`, which has either them or `{run: …, reuse: true}`, and the value of `reuse`.
+fn prepare_entries<'a>(
+    reader: &mut Reader,
+    entry: Option<RawEntry<'a>>,
+) -> (Option<RawEntry<'a>>, bool) {
+    let Some(map) = entry.filter(|entry| entry.value.is_map()) else {
+        return (entry, false);
+    };
+    let Some(keys) = reader.key_map(map.value, "`prepare`", &["run", "reuse"]) else {
+        return (None, false);
+    };
+    if keys.get("run").is_none() && !keys.meant.contains(&"run") {
+        let help = "write prepare: {run: \"./kv init\", reuse: true}";
+        reader.error(map.key.span, "`run` is missing in `prepare`", help);
+    }
+    (keys.get("run"), reader.is_set(keys.get("reuse")))
 }
 
 pub(super) fn read_files(

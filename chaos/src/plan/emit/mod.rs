@@ -152,6 +152,10 @@ fn cluster(plan: &Plan) -> YamlMap {
         "addresses",
         plan.cluster.is_dynamic.then(|| "dynamic".to_owned()),
     );
+    map.put_some(
+        "shortcuts",
+        cluster.takes_shortcuts.then(|| "true".to_owned()),
+    );
     if let Some(clocks) = &cluster.clocks {
         let mut clock_map = YamlMap::default();
         for (server, by_us) in clocks {

@@ -263,7 +263,13 @@ pub(super) fn overrides_map(overrides: &Overrides) -> YamlMap {
     let mut map = YamlMap::default();
     map.put_some(
         "prepare",
-        overrides.prepare.as_ref().map(|all| commands(all)),
+        overrides.prepare.as_ref().map(|all| {
+            if overrides.is_reusable {
+                format!("{{run: {}, reuse: true}}", commands(all))
+            } else {
+                commands(all)
+            }
+        }),
     );
     map.put_some(
         "files_once",

@@ -244,6 +244,7 @@ pub(super) fn read_cluster(
         _ => None,
     };
     let clocks = read_clocks(reader, raw.clocks, names);
+    let takes_shortcuts = reader.is_set(raw.shortcuts);
     let cluster = servers.map(|servers| Cluster {
         servers,
         first_leader,
@@ -255,6 +256,7 @@ pub(super) fn read_cluster(
         server_port,
         is_dynamic,
         members,
+        takes_shortcuts,
     });
     LoweredCluster {
         cluster,

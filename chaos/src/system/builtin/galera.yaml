@@ -43,11 +43,13 @@ servers:
 only:
   s1:
     prepare:
-      - "mariadb-install-db --no-defaults --datadir={dir}/db --auth-root-authentication-method=normal"
-      # Without these tables, CONVERT_TZ returns NULL for a named time zone.
-      - >
-        sh -c '(echo "use mysql;"; mariadb-tzinfo-to-sql --skip-write-binlog /usr/share/zoneinfo) |
-        mariadbd --no-defaults --bootstrap --datadir={dir}/db'
+      run:
+        - "mariadb-install-db --no-defaults --datadir={dir}/db --auth-root-authentication-method=normal"
+        # Without these tables, CONVERT_TZ returns NULL for a named time zone.
+        - >
+          sh -c '(echo "use mysql;"; mariadb-tzinfo-to-sql --skip-write-binlog /usr/share/zoneinfo) |
+          mariadbd --no-defaults --bootstrap --datadir={dir}/db'
+      reuse: true
     start: "mariadbd --defaults-file={dir}/my.cnf --wsrep-new-cluster --init-file={dir}/users.sql"
     restart: "mariadbd --defaults-file={dir}/my.cnf"
     ready: {tcp: 3306}

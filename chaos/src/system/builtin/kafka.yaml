@@ -67,10 +67,12 @@ roles:
     count: 3
     clients: false
     # `files` are written only after `prepare`.
-    prepare: >
-      sh -c 'printf "%s\n" process.roles=controller node.id={i} log.dirs={dir}/data controller.quorum.voters={voters}
-      controller.listener.names=CONTROLLER listeners=CONTROLLER://{name_or_ip}:9093 > /tmp/format.properties &&
-      exec java -Dlog4j2.simplelogLevel=ERROR kafka.tools.StorageTool format -t cGF4b3NjdGwta2Fma2EtMQ -c /tmp/format.properties'
+    prepare:
+      run: >
+        sh -c 'printf "%s\n" process.roles=controller node.id={i} log.dirs={dir}/data controller.quorum.voters={voters}
+        controller.listener.names=CONTROLLER listeners=CONTROLLER://{name_or_ip}:9093 > /tmp/format.properties &&
+        exec java -Dlog4j2.simplelogLevel=ERROR kafka.tools.StorageTool format -t cGF4b3NjdGwta2Fma2EtMQ -c /tmp/format.properties'
+      reuse: true
     start: java kafka.Kafka server.properties --override process.roles=controller --override listeners=CONTROLLER://{name_or_ip}:9093
     # Each controller records the leader that it knows of.
     leader:

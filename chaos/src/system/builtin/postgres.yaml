@@ -21,7 +21,9 @@ servers:
   env: {LANG: C.UTF-8, TZ: UTC}
   # Replicas start from a copy of s1, the first primary.
   after: s1
-  prepare: "pg_basebackup --host {s1.name_or_ip} --username postgres --pgdata data --checkpoint fast --no-sync --write-recovery-conf"
+  prepare:
+    run: "pg_basebackup --host {s1.name_or_ip} --username postgres --pgdata data --checkpoint fast --no-sync --write-recovery-conf"
+    reuse: true
   files:
     hba.conf: |
       host all all all trust
@@ -30,6 +32,7 @@ servers:
     # primary, if there is one.
     # No other process can be using these files, so any lock file is stale. After a power loss it may be empty, which
     # PostgreSQL rejects. Debian's `pg_ctlcluster` also removes it.
+    # By default, a recovery syncs each of over a thousand files. Most runs of a search take the shortcut of one `syncfs`.
     restart.sh: |
       rm -f data/postmaster.pid
       if [ ! -e data/standby.signal ] &&
@@ -38,6 +41,7 @@ servers:
         rm -rf data
         pg_basebackup --host "$new" --username postgres --pgdata data --checkpoint fast --no-sync --write-recovery-conf
       fi
+      if {shortcuts} && [ "$(cat data/PG_VERSION)" -ge 14 ]; then set -- "$@" -c recovery_init_sync_method=syncfs; fi
       exec "$@"
   # A replica follows whichever server is the primary, and disconnects after three seconds of silence. The WAL receiver
   # ignores `connect_timeout`: without keepalives, it waits two hours for a peer that died during the handshake.
@@ -56,7 +60,9 @@ servers:
 
 only:
   s1:
-    prepare: "initdb --pgdata data --username postgres --auth trust --no-sync"
+    prepare:
+      run: "initdb --pgdata data --username postgres --auth trust --no-sync"
+      reuse: true
     ready: {run: "pg_isready --host {ip} --username postgres"}
 
 # Clients connect to the primary, and look for a new one after an error.

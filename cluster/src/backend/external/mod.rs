@@ -73,7 +73,7 @@ pub(crate) use client::malformed_log;
 pub(crate) use control_run::add_control_run;
 pub use error::StartError;
 pub(crate) use monitors::file_operations;
-pub(crate) use node_map::{OWN_SERVER, PUBLISHED_BLOCK, fetch_images, is_layer};
+pub(crate) use node_map::{OWN_SERVER, PUBLISHED_BLOCK, data_dir, fetch_images, is_layer};
 pub use node_map::{check_pinned, pin_images, remove_data, restore_data};
 pub use nodes::{
     EnterInfo, NodeSummary, Nodes, PositionPoller, ReadinessCheck, ServerStatus, SystemStatus,

@@ -1,7 +1,7 @@
 //! One run of an exploration: in progress, and finished.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -32,6 +32,7 @@ pub(super) struct Job {
     pub trial: Trial,
     pub plan: Plan,
     pub dir: PathBuf,
+    prepared_store: PathBuf,
     pub coverage: CoverageUse,
     /// The check commands that are retried only briefly.
     pub known_failures: Vec<String>,
@@ -57,11 +58,12 @@ pub(super) struct Finished {
 }
 
 impl Job {
-    pub fn new(trial: Trial, plan: Plan, dir: PathBuf) -> Job {
+    pub fn new(trial: Trial, plan: Plan, dir: PathBuf, prepared_store: &Path) -> Job {
         Job {
             trial,
             plan,
             dir,
+            prepared_store: prepared_store.to_owned(),
             coverage: CoverageUse::None,
             known_failures: Vec::new(),
             cancellation: Interrupt::default(),
@@ -103,6 +105,7 @@ impl Job {
     /// Runs the trial, and reads from its files what later plans are generated from.
     pub fn execute(&self, mode: ExecutionMode) -> Finished {
         trial::set_known_failures(self.known_failures.clone());
+        trial::set_prepared_store(self.prepared_store.clone());
         let checked = run_trial(
             &self.plan,
             mode,

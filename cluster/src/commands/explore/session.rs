@@ -234,7 +234,7 @@ impl<'a> Session<'a> {
         match self.explorer.plan(&trial, &saved.join("plan.yaml")) {
             Ok(plan) => {
                 let dir = self.storage.work_dir(trial.name());
-                let mut job = Job::new(trial, plan, dir);
+                let mut job = Job::new(trial, plan, dir, self.storage.prepared_store());
                 // A simulated run must replay from its plan alone.
                 if !self.args.sim {
                     job.known_failures = self.explorer.known_failures(&job.trial);
@@ -346,7 +346,12 @@ impl<'a> Session<'a> {
     fn repeat(&mut self, job: &Job, took: Duration) -> Finished {
         let (mode, again) = (
             self.mode(),
-            Job::new(job.trial.clone(), job.plan.clone(), job.dir.clone()),
+            Job::new(
+                job.trial.clone(),
+                job.plan.clone(),
+                job.dir.clone(),
+                self.storage.prepared_store(),
+            ),
         );
         let repeated = thread::scope(|scope| {
             let repetition = scope.spawn(|| again.execute(mode));

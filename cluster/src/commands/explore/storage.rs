@@ -19,10 +19,10 @@ use crate::backend::external::remove_data;
 use crate::crash::ScratchDir;
 use crate::exit::Failure;
 use crate::output::note;
+use crate::private_fs;
+use crate::state::RunDir;
 use crate::state::output_dir::OutputDir;
 use crate::state::tree::size;
-use crate::state::{RunDir, private_dir};
-use crate::{private_fs, redact};
 
 /// The subdirectory of the saved runs.
 pub(super) const RUNS: &str = "runs";
@@ -41,6 +41,8 @@ pub(super) struct Storage {
     /// The temporary directory of the first run, and of all others that do not fit in memory.
     on_disk: ScratchDir,
     scratch: Option<ScratchDir>,
+    /// The prepared data that the runs share.
+    prepared: ScratchDir,
     /// The peak size of the first run.
     run_bytes: u64,
     saved_bytes: u64,
@@ -55,10 +57,13 @@ impl Storage {
     /// # Errors
     /// The temporary directory cannot be created.
     pub fn new(dir: &Path, base: &Plan) -> Result<Storage, Failure> {
-        let parent = redact::needs_private_dir(base).then(private_dir::root);
-        let on_disk = ScratchDir::new(u64::MAX, parent.as_deref().unwrap_or(dir));
+        let create = || {
+            ScratchDir::for_servers(base, dir)
+                .map_err(|error| Failure::file("create a directory in", dir, error))
+        };
         Ok(Storage {
-            on_disk: on_disk.map_err(|error| Failure::file("create a directory in", dir, error))?,
+            on_disk: create()?,
+            prepared: create()?,
             dir: dir.to_owned(),
             scratch: None,
             run_bytes: MIN_RUN_BYTES,
@@ -67,6 +72,10 @@ impl Storage {
             project: Project::of(base),
             suspects: Vec::new(),
         })
+    }
+
+    pub fn prepared_store(&self) -> &Path {
+        self.prepared.dir()
     }
 
     pub fn work_dir(&self, run: &str) -> PathBuf {

@@ -138,6 +138,7 @@ pub(super) fn plan(
             balancer_port: None,
             server_port: None,
             is_dynamic: false,
+            takes_shortcuts: false,
             members: None,
         },
         traffic: if system.lacks_traffic() {

@@ -9,6 +9,7 @@ pub(super) mod machine;
 mod matrix;
 mod overview;
 pub(super) mod paths;
+mod prepared;
 mod required_events;
 mod reseed;
 mod retry;

@@ -21,6 +21,7 @@ use paxosctl_search::shrink::flaky::{
 
 use super::archive::{Archive, FinishedRun};
 use crate::commands::subprocess_run::SubprocessRun;
+use crate::crash::ScratchDir;
 use crate::exit::Failure;
 use crate::process::trial;
 use crate::state::RunDir;
@@ -60,6 +61,8 @@ pub(super) struct SubprocessRunner<'a> {
     began: Instant,
     /// By id. A run that could not be started has its error.
     running: BTreeMap<usize, (Plan, Result<SubprocessRun, Failure>)>,
+    /// The prepared data that the runs share.
+    prepared: Option<ScratchDir>,
     /// The outcomes of the simulated runs, which need no repetition.
     simulated: BTreeMap<RunKey, Trial>,
     /// The runs that were answered from `simulated`, and not awaited yet.
@@ -98,6 +101,7 @@ impl<'a> SubprocessRunner<'a> {
             stop,
             began: Instant::now(),
             running: BTreeMap::new(),
+            prepared: None,
             simulated: BTreeMap::new(),
             repeated: Vec::new(),
             violated: BTreeMap::new(),
@@ -257,7 +261,14 @@ impl Runner for SubprocessRunner<'_> {
         if let Some(trial) = self.simulated.get(&key(plan)) {
             return self.repeated.push((id, trial.clone()));
         }
+        if self.prepared.is_none() && plan.preparation().is_some() {
+            // Without it, each run prepares its own data.
+            self.prepared = ScratchDir::for_servers(plan, self.work_dir).ok();
+        }
         let run = SubprocessRun::start(&plan.source, self.mode, self.work_dir, |command| {
+            if let Some(store) = &self.prepared {
+                trial::share_prepared(command, store.dir());
+            }
             command.args(self.observes_code.then_some("--coverage"));
             // A simulated run must replay from its plan alone.
             if self.retries == Retries::Brief && !self.mode.is_virtual() {

@@ -25,6 +25,7 @@ pub(super) fn without_traffic(servers: u16, clients: Vec<String>) -> Plan {
             balancer_port: None,
             server_port: None,
             is_dynamic: false,
+            takes_shortcuts: false,
             members: None,
         },
         traffic: Vec::new(),

@@ -13,6 +13,7 @@ use crate::backend::external::host::Sandbox;
 use crate::backend::external::node_map::{NodeMap, OBSERVER};
 use crate::backend::external::nodes::Nodes;
 use crate::backend::external::server::Server;
+use crate::clients::leaders::SLOW_POLLS_FACTOR;
 use crate::clock::monotonic;
 
 /// Interval between two queries, across all servers.
@@ -67,7 +68,7 @@ impl LeaderTracker {
             doubt: None,
             pending: None,
             disputed_until: None,
-            last: "the leader probe has printed nothing yet".into(),
+            last: "the leader query has printed nothing yet".into(),
         })
     }
 
@@ -116,7 +117,10 @@ impl LeaderTracker {
     }
 
     fn poll_queries(&mut self, map: &NodeMap, evidence: &mut LeaderEvidence) {
-        let pause = QUERY_INTERVAL * self.queries.len() as u32;
+        // The first answer is awaited before the run begins.
+        let is_slow = map.polls_slowly && map.has_had_fault;
+        let factor = if is_slow { SLOW_POLLS_FACTOR } else { 1 };
+        let pause = QUERY_INTERVAL * self.queries.len() as u32 * factor;
         let mut changed = false;
         for query in &mut self.queries {
             let before = query.vote().server().map(str::to_owned);

@@ -33,6 +33,7 @@ use paxosctl_hosts::{HostSpec, Program, remove_all, short_dir};
 use crate::backend::common::programs::{program_paths, search_path};
 use crate::clients::answer_pointer::PointerEvidence;
 use crate::clients::jsonl::LEADER_KEY_ENV;
+use crate::clients::leaders::SLOW_POLLS_ENV;
 use crate::process::nth_address;
 use crate::process::trial::is_trial;
 use crate::{private_fs, redact};
@@ -101,6 +102,11 @@ pub fn restore_data(plan: &Plan, nodes: &Path, from: &Path) -> std::io::Result<(
     servers.try_for_each(|server| copy_into(&from.join(&server), &nodes.join(&server).join(DATA)))
 }
 
+/// The data directory of a node below `nodes`.
+pub(crate) fn data_dir(nodes: &Path, node: &str) -> PathBuf {
+    nodes.join(node).join(DATA)
+}
+
 /// Copies a directory's contents into another, which is created.
 fn copy_into(from: &Path, to: &Path) -> std::io::Result<()> {
     private_fs::make_dir(to)?;
@@ -132,6 +138,9 @@ pub struct NodeMap {
     dir: PathBuf,
     seed: u64,
     pub workload: Model,
+    takes_shortcuts: bool,
+    /// Whether the leader is polled less often, because no step needs it.
+    pub(super) polls_slowly: bool,
     /// Whether servers have simulated disks.
     pub has_disks: bool,
     /// Whether disks are copied when the run begins, for rollbacks.
@@ -233,6 +242,8 @@ impl NodeMap {
             dir: dir.to_owned(),
             seed,
             workload: plan.workload,
+            takes_shortcuts: plan.cluster.takes_shortcuts,
+            polls_slowly: plan.only_reports_leader(),
             has_disks: plan.needs_disks(),
             deployments: deployments::initial(plan, description),
             has_had_fault: false,
@@ -424,6 +435,7 @@ impl NodeMap {
         let placeholders = Placeholders {
             description: &self.description,
             workload: self.workload,
+            takes_shortcuts: self.takes_shortcuts,
             servers: &self.servers,
             absent: &self.absent,
             newcomers: &self.newcomers,
@@ -526,9 +538,10 @@ impl NodeMap {
         let program = self.program(command, node)?;
         let dir = self.data(host);
         let key = key.map(|key| (LEADER_KEY_ENV.into(), key.into()));
+        let pace = (self.polls_slowly).then(|| (SLOW_POLLS_ENV.into(), "1".into()));
         Ok(move |stdout, stderr| {
             let mut program = program(stdout, stderr);
-            program.env.extend(key);
+            program.env.extend(key.into_iter().chain(pace));
             Program { dir, ..program }
         })
     }

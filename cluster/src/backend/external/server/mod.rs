@@ -91,7 +91,7 @@ pub struct Server {
     /// Number of completed `prepare` commands, and the one that is running.
     prepared: usize,
     preparing: Option<Exec>,
-    /// Whether an operator action ran on the wiped directory, and may have restored it.
+    /// Whether an operator action or a copy of prepared data may have filled the empty directory.
     may_be_restored: bool,
     /// Number of starts on the current data.
     pub starts: u64,
@@ -186,6 +186,7 @@ impl Server {
             disk,
             fault_hits: BTreeMap::new(),
             disk_recovery: DiskRecovery::default(),
+            may_be_restored: spec.is_reusable,
             spec,
             rootfs,
             hooks: Hooks::default(),
@@ -199,7 +200,6 @@ impl Server {
             programs: Vec::new(),
             prepared: 0,
             preparing: None,
-            may_be_restored: false,
             starts: 0,
             http_requests: HttpRequests::default(),
             has_earlier_data: false,

@@ -1,6 +1,7 @@
 //! Starts an external system: hosts, files, programs, readiness probes and clients.
 
 mod load;
+mod preparation;
 mod setup;
 mod waits;
 

@@ -62,6 +62,7 @@ pub fn members(
         let name = format!("{prefix}{}", index + 1);
         let dir = dir.join(&name);
         let placeholders = Placeholders {
+            takes_shortcuts: false,
             only: None,
             absent: &[],
             newcomers: &[],

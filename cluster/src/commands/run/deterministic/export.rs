@@ -1,4 +1,4 @@
-//! Copies a run's files out of the simulation's private file system.
+//! Copies a run's files out of the simulation's private file system, and prepared data into a run.
 
 use std::fs::{self, File, Permissions};
 use std::io;
@@ -13,14 +13,16 @@ const BLOCK_BYTES: usize = 4096;
 
 /// Returns a checksum of the names, modes and contents. Sockets, FIFOs and devices are left out. A directory for which
 /// `is_unsummed` holds is only copied.
-pub(super) fn copy_contents(
+pub(in crate::commands::run) fn copy_contents(
     from: &Path,
     to: &Path,
     is_unsummed: &dyn Fn(&Path) -> bool,
 ) -> io::Result<u32> {
     let mut total = 0_u32;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
+    // The order decides the inode numbers of the copies, which a simulation must repeat.
+    let mut entries = fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()?;
+    entries.sort_by_key(fs::DirEntry::file_name);
+    for entry in entries {
         let (from, to, found) = (entry.path(), to.join(entry.file_name()), entry.metadata()?);
         let mode = found.permissions().mode() & 0o777;
         let mut sum = 0;

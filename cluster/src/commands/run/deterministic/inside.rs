@@ -1,5 +1,6 @@
 //! The supervisor's and the harness's processes of a deterministic run.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::fd::AsRawFd;
@@ -15,7 +16,7 @@ use paxosctl_sim::{Options, Summary, Supervisor, guest};
 use super::{Job, Message, export};
 use crate::backend::external::{self, ExternalBackend, InitialData};
 use crate::backend::maelstrom::MaelstromBackend;
-use crate::commands::run::record_history;
+use crate::commands::run::{prepared, record_history};
 use crate::exit::Failure;
 use crate::interrupt::Interrupt;
 use crate::private_fs;
@@ -25,9 +26,10 @@ use crate::state::{NODES_DIR, RunDir, RunLocation};
 pub(super) const SUPERVISOR: &str = "simulation-supervisor";
 const HARNESS: &str = "simulation-harness";
 
-/// Both are in [`paxosctl_sim::PRIVATE_DIR`]. Programs see the run's path, so it must not vary.
+/// All are in [`paxosctl_sim::PRIVATE_DIR`]. Programs see the run's path, so it must not vary.
 pub(super) const RUN_DIR: &str = "/dev/shm/paxosctl";
 const JOB_FILE: &str = "/dev/shm/job.json";
+const PREPARED_DIR: &str = "/dev/shm/prepared";
 
 /// Runs as the supervisor or the harness, if this process was started as one.
 pub fn serve_simulation() -> Option<ExitCode> {
@@ -38,7 +40,8 @@ pub fn serve_simulation() -> Option<ExitCode> {
                 failure: Some(error.to_string()),
                 ..Summary::default()
             };
-            let summary = supervise(Path::new(&arguments.next()?)).unwrap_or_else(failed);
+            let summary =
+                supervise(Path::new(&arguments.next()?), arguments.next()).unwrap_or_else(failed);
             let is_stopped = summary.stopped.is_some();
             send(&Message::Summary(summary.into()));
             // A second line of input says that `down` knows of the stopped processes.
@@ -64,7 +67,7 @@ fn send(message: &Message) {
     let _ = io::stdout().write_all(line.as_bytes());
 }
 
-fn supervise(dir: &Path) -> io::Result<Summary> {
+fn supervise(dir: &Path, stored: Option<OsString>) -> io::Result<Summary> {
     let mut line = String::new();
     io::stdin().read_line(&mut line)?;
     let job: Job = serde_json::from_slice(line.as_bytes())?;
@@ -76,8 +79,9 @@ fn supervise(dir: &Path) -> io::Result<Summary> {
                 .open(dir.join("calls.txt"))
         })
         .transpose()?;
-    // The simulation's mounts may hide the directory.
-    let dir = File::open(dir)?;
+    // The simulation's mounts may hide the directories.
+    let (dir, stored) = (File::open(dir)?, stored.map(File::open).transpose()?);
+    let outside = |dir: &File| PathBuf::from(format!("/proc/self/fd/{}", dir.as_raw_fd()));
     let context = |action| move |error| io::Error::other(format!("cannot {action}: {error}"));
     let supervisor =
         Supervisor::isolate(job.stop_at.is_some()).map_err(context("create namespaces"))?;
@@ -92,6 +96,10 @@ fn supervise(dir: &Path) -> io::Result<Summary> {
     std::env::set_current_dir(&surroundings.inputs.work_dir)
         .or_else(|_| std::env::set_current_dir("/"))?;
     fs::write(JOB_FILE, line)?;
+    if let Some(stored) = stored {
+        prepared::copy(&outside(&stored), Path::new(PREPARED_DIR))
+            .map_err(context("copy the prepared data"))?;
+    }
     let mut summary = supervisor.run(Options {
         harness: vec![HARNESS.into()],
         seed: job.seed,
@@ -103,11 +111,10 @@ fn supervise(dir: &Path) -> io::Result<Summary> {
         coverage: job.coverage,
     });
     if Path::new(RUN_DIR).exists() {
-        let outside = PathBuf::from(format!("/proc/self/fd/{}", dir.as_raw_fd()));
         // Depending on the kernel, a layer holds the changes to an image or a copy of it.
         let nodes = Path::new(RUN_DIR).join(NODES_DIR);
         let is_layer = |path: &Path| external::is_layer(&nodes, path);
-        let files = export::copy_contents(Path::new(RUN_DIR), &outside, &is_layer)
+        let files = export::copy_contents(Path::new(RUN_DIR), &outside(&dir), &is_layer)
             .map_err(context("save its files"))?;
         // This covers what was written without a system call.
         summary.digest ^= u64::from(files);
@@ -122,10 +129,18 @@ fn record() -> Result<Option<String>, Failure> {
         plan,
         seed,
         stop_at,
+        is_preparation,
         ..
     } = job.map_err(|error| Failure::file("read", Path::new(JOB_FILE), error))?;
     let dir = RunDir::create(&RunLocation::Out(RUN_DIR.into()), &plan.name, seed)?;
     let (interrupt, nodes) = (Interrupt::install()?, dir.nodes());
+    if is_preparation {
+        ExternalBackend::prepare_servers(&plan, &nodes, interrupt)?;
+        return Ok(None);
+    }
+    if Path::new(PREPARED_DIR).exists() {
+        fs::rename(PREPARED_DIR, &nodes).map_err(|error| Failure::file("create", &nodes, error))?;
+    }
     let mut backend: Box<dyn Backend> = match (plan.system.maelstrom(), plan.system.description()) {
         (Some(maelstrom), _) => Box::new(MaelstromBackend::start(
             &plan,

@@ -4,7 +4,7 @@
 //! that one's child is the harness, which runs the ordinary backend and run loop in virtual time.
 
 mod epoch;
-mod export;
+pub(super) mod export;
 mod inside;
 mod secrets;
 pub(in crate::commands) mod stop_at;
@@ -12,6 +12,7 @@ mod surroundings;
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
@@ -26,11 +27,14 @@ use paxosctl_sim::code::CoverageOptions;
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
 
+use super::prepared;
 use super::stages::Run;
 use super::stages::execute::{Executed, show_lints};
 use crate::backend::external;
+use crate::crash::ScratchDir;
 use crate::exit::Failure;
 use crate::interrupt::Interrupt;
+use crate::process::trial;
 use crate::progress::{RunProgress, Update};
 use crate::redact;
 use crate::state::{Execution, RunDir, code, tree};
@@ -42,8 +46,10 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 const INTERRUPT_POLL: Duration = Duration::from_millis(50);
 
 /// The first line of the supervisor's input.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Job {
+    /// Whether the plan is a preparation, whose servers are only prepared.
+    is_preparation: bool,
     plan: Plan,
     seed: u64,
     epoch: u64,
@@ -217,6 +223,7 @@ impl Job {
             external::fetch_images(run.plan, |here| surroundings.real(here))?;
         }
         Ok(Job {
+            is_preparation: false,
             plan: run.plan.clone(),
             seed: run.seed,
             epoch: (run.original)
@@ -231,20 +238,88 @@ impl Job {
             stop_at,
         })
     }
+
+    /// Simulates the preparation of this job's system, with a fixed seed. `None` if that failed.
+    fn prepare(&self, preparation: &Plan, dir: &Path, interrupt: &Interrupt) -> Option<()> {
+        let job = Job {
+            is_preparation: true,
+            plan: preparation.clone(),
+            seed: 0,
+            traces: false,
+            coverage: None,
+            stop_at: None,
+            ..self.clone()
+        };
+        let (mut is_prepared, mut is_exported) = (false, false);
+        let simulated = simulate(&job, dir, None, interrupt, &mut |message| match message {
+            Message::Recorded(result) => is_prepared = result.is_ok(),
+            Message::Summary(summary) => is_exported = summary.failure.is_none(),
+            Message::Note(_) | Message::Progress(_) => {}
+        });
+        (simulated.is_ok() && is_prepared && is_exported).then_some(())
+    }
 }
 
-/// Returns the supervisor if it holds stopped processes.
+/// Simulates a run. Returns the supervisor if it holds stopped processes.
+///
+/// Reusable data is prepared in a simulation of its own, also for a single run. A replay then repeats a trial that had a copy.
 fn supervise(
     job: &Job,
     dir: &RunDir,
     interrupt: &Interrupt,
     mut receive: impl FnMut(Message),
 ) -> io::Result<Option<Child>> {
+    let mut own_store = None;
+    let stored = job.plan.preparation().and_then(|plan| {
+        let store = trial::prepared_store().or_else(|| {
+            let store = ScratchDir::for_servers(&plan, dir.work_dir()).ok()?;
+            Some(own_store.insert(store).dir().to_owned())
+        })?;
+        prepared::obtain(&plan, Some(job.epoch), &store, |dir| {
+            job.prepare(&plan, dir, interrupt)
+        })
+    });
+    let mut saved = Ok(());
+    let supervisor = simulate(
+        job,
+        dir.work_dir(),
+        stored.as_deref(),
+        interrupt,
+        &mut |message| {
+            if let Message::Summary(_) = message {
+                saved = save_history(dir);
+            }
+            receive(message);
+        },
+    )?;
+    saved.map(|()| supervisor)
+}
+
+/// Moves the exported history into place. It is masked, except for the values of operations, which stay.
+fn save_history(dir: &RunDir) -> io::Result<()> {
+    for saved in [dir.history(), dir.history_sum()] {
+        let exported = dir.work_dir().join(saved.file_name().unwrap_or_default());
+        if !saved.exists() && exported.exists() {
+            tree::rename(&exported, &saved)?;
+        }
+    }
+    Ok(())
+}
+
+/// Runs the supervisor, which exports the files of the simulation to `dir`. The nodes begin with the `prepared` data.
+fn simulate(
+    job: &Job,
+    dir: &Path,
+    prepared: Option<&Path>,
+    interrupt: &Interrupt,
+    receive: &mut dyn FnMut(Message),
+) -> io::Result<Option<Child>> {
     let mut command = Command::new("/proc/self/exe");
     command
         .arg0("paxosctl")
         .arg(inside::SUPERVISOR)
-        .arg(dir.work_dir())
+        .arg(dir)
+        .args(prepared)
         .envs(&job.surroundings.inputs.releases)
         .env("PATH", &job.surroundings.inputs.path);
     if job.stop_at.is_some() {
@@ -269,17 +344,7 @@ fn supervise(
     })?;
     let mut stopped_at = None;
     loop {
-        let message = messages.recv_timeout(INTERRUPT_POLL);
-        if let Ok(Message::Summary(_)) = message {
-            // The files are exported. The history is masked, except for the values of operations, which stay.
-            for saved in [dir.history(), dir.history_sum()] {
-                let exported = dir.work_dir().join(saved.file_name().unwrap_or_default());
-                if !saved.exists() && exported.exists() {
-                    tree::rename(&exported, &saved)?;
-                }
-            }
-        }
-        match message {
+        match messages.recv_timeout(INTERRUPT_POLL) {
             Ok(Message::Summary(summary)) if summary.stopped.is_some() && input.is_some() => {
                 receive(Message::Summary(summary));
                 child.stdin = input;

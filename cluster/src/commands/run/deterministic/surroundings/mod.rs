@@ -27,7 +27,7 @@ const MAX_RELOCATED_BYTES: u64 = 64 << 10;
 /// Prefixes that hold many installations, and so are never replaced.
 const SHARED_PREFIXES: [&str; 6] = ["/", "/usr", "/usr/local", "/opt", "/tmp", "/var/tmp"];
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Surroundings {
     pub inputs: Inputs,
     pub placements: Vec<(PathBuf, Placement)>,

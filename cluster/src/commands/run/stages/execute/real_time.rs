@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::fs;
+use std::path::Path;
 
 use paxosctl_engine::fail_fast;
 use paxosctl_engine::run::RunOutcome;
@@ -16,12 +17,13 @@ use crate::backend::chat::{ChatBackend, ClusterSpec};
 use crate::backend::external::{ExternalBackend, InitialData, add_control_run};
 use crate::backend::maelstrom::MaelstromBackend;
 use crate::commands::event_format::count;
+use crate::commands::run::prepared;
 use crate::exit::Failure;
 use crate::private_fs;
-use crate::process::{NodeHosts, Runtime};
+use crate::process::{NodeHosts, Runtime, trial};
 use crate::progress::RunProgress;
 use crate::randomness::random_u64;
-use crate::state::RunDir;
+use crate::state::{NODES_DIR, RunDir};
 
 /// A running cluster. Dropping it terminates all its processes.
 pub(in crate::commands::run) enum Cluster {
@@ -207,6 +209,20 @@ fn start_external(
         display.message(&format!(
             "the clock of {server} is {off} off from the start"
         ));
+    }
+    if let Some((preparation, store)) = plan.preparation().zip(trial::prepared_store()) {
+        let prepare = |dir: &Path| {
+            ExternalBackend::prepare_servers(
+                &preparation,
+                &dir.join(NODES_DIR),
+                run.interrupt.clone(),
+            )
+            .ok()
+        };
+        if let Some(stored) = prepared::obtain(&preparation, None, &store, prepare) {
+            prepared::copy(&stored, &dir.nodes())
+                .map_err(|error| Failure::file("copy", &stored, error))?;
+        }
     }
     let mut to_start = plan.clone();
     if run.keeper.is_some() {
