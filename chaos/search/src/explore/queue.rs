@@ -9,13 +9,11 @@ pub(super) enum Rank {
     Urgent,
     /// In the second half: the repetition of a starved calibration run, which needs the machine to itself for longer than calibration's share.
     Exclusive,
-    /// Before the search, while calibration's share of the time has room.
-    Calibration,
-    /// As part of a screening, once the results of the calibration are known.
+    /// As part of a screening.
     Postponed,
     /// Before the search, because a pass needs it.
     Required,
-    /// Before the search, but after the calibration: a long repetition, or the trial of a single server or of unclaimed error responses.
+    /// Before the search, but after the screenings: a long repetition or measurement, or the trial of a single server or of unclaimed error responses.
     Deferred,
     /// Near the end. A server that always reports progress too early would otherwise end `--fail-fast` before any fault could show a bug.
     Late,

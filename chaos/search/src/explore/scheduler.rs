@@ -2,8 +2,9 @@
 //!
 //! If the baseline has shown calls, the *opening* sweeps them before the rest of the calibration.
 //!
-//! Calibration has a share of the *job time*, which is the summed duration of all runs, as far as it can be foreseen. The sources of the
-//! search have shares of the measured CPU time. A run that only waits for its system to recover holds up nothing.
+//! The search waits only for the baseline and for the failover time. The runs that only calibrate have a share of the *job time*, which is
+//! the summed duration of all runs, as far as it can be foreseen. The sources of the search have shares of the measured CPU time.
+//! A run that only waits for its system to recover holds up nothing.
 
 use std::iter::Peekable;
 use std::ops::Range;
@@ -13,24 +14,26 @@ use std::time::Duration;
 use super::corpus::Progress;
 use super::generate::fresh::Limits;
 use super::generate::outages::STRATEGIES;
-use super::kinds::profile;
+use super::generate::traffic::Volume;
 use super::modes::Mode;
 use super::profile::Profile;
 use super::queue::Rank;
 use super::summary::Ending;
 use super::trial::{Purpose, Trial};
 use super::{Explorer, Source};
-use paxosctl_engine::fault::power_off::POWER_OFF;
 use paxosctl_engine::fault::respond::RESPOND;
 
-/// Calibration gets one part in this many of the job time.
-const CALIBRATION_ONE_IN: u32 = 5;
+/// The runs that only calibrate get one part in this many of the job time.
+const CALIBRATION_ONE_IN: u32 = 12;
+/// The search waits for the baseline and the failover time for one part in this many of its time.
+const WAIT_ONE_IN: u32 = 5;
 /// Without the failover time the pace is a guess, so its first measurement may go on until one part in this many of the time.
 const MEASUREMENT_ONE_IN: u32 = 2;
 /// The search waits for this many attempts to measure the failover time.
 const FAILOVER_ATTEMPTS: usize = 2;
-/// The share of the search's cost for saturating runs.
+/// The share of the search's cost for saturating runs, and for heavy runs.
 const SATURATION_SHARE: f64 = 0.15;
+const HEAVY_SHARE: f64 = 0.1;
 /// The share of the cost of ordinary runs for the smallest cluster, if that is not the default.
 const SMALLEST_SHARE: f64 = 0.15;
 /// The search waits for the calibration of a single server if that takes at most one part in this many of the job time.
@@ -64,7 +67,6 @@ enum Stage {
 
 struct Running {
     trial: Trial,
-    rank: Option<Rank>,
     is_waiting: bool,
 }
 
@@ -75,8 +77,9 @@ struct Costs {
     swept: f64,
     saturated: f64,
     failpoints: f64,
-    /// The part of all these that went to the smallest cluster.
+    /// The parts of all these that went to the smallest cluster, and to heavy loads.
     smallest: f64,
+    heavy: f64,
     runs: u32,
 }
 
@@ -146,9 +149,9 @@ impl Scheduler {
         }
         let mut chosen = self.choose(explorer, elapsed, jobs, admits);
         if chosen.is_none() && self.running.is_empty() {
-            chosen = pop_fitting(explorer, Rank::Exclusive, admits).map(|trial| (None, trial));
+            chosen = pop_fitting(explorer, Rank::Exclusive, admits);
         }
-        let Some((rank, trial)) = chosen else {
+        let Some(trial) = chosen else {
             return if self.running.is_empty() {
                 Poll::Ready(None)
             } else {
@@ -160,7 +163,6 @@ impl Scheduler {
         explorer.corpus.note_start(&trial);
         self.running.push(Running {
             trial: trial.clone(),
-            rank,
             is_waiting: false,
         });
         Poll::Ready(Some(trial))
@@ -185,7 +187,7 @@ impl Scheduler {
         self.running.retain(|it| it.trial.name != trial.name);
         explorer.attempts.note_end(trial);
         explorer.corpus.note_end(trial);
-        let share = self.limit / CALIBRATION_ONE_IN;
+        let share = self.limit / WAIT_ONE_IN;
         let rank = match &retry {
             Some(run) if run.runs_alone && !run.is_search() && run.candidate.settle > share => {
                 Rank::Exclusive
@@ -208,7 +210,7 @@ impl Scheduler {
         elapsed: Duration,
         jobs: usize,
         admits: Admits,
-    ) -> Option<(Option<Rank>, Trial)> {
+    ) -> Option<Trial> {
         // After a finding, no suspicion is worth the whole machine.
         let is_undecided = explorer.report.violations().next().is_none();
         if explorer.report.ending == Ending::CouldNotRun
@@ -225,7 +227,7 @@ impl Scheduler {
                 return None;
             }
             if let Some(trial) = pop_fitting(explorer, Rank::Urgent, admits) {
-                return Some((Some(Rank::Urgent), trial));
+                return Some(trial);
             }
             let Stage::Measuring(attempt) = self.stage else {
                 break;
@@ -233,23 +235,23 @@ impl Scheduler {
             // Whatever the baseline shows explains the violations of all later runs, so calibration spends its share waiting for it.
             let is_baseline = |run: &Running| run.trial.purpose == Purpose::Baseline;
             let awaits_baseline =
-                elapsed < self.limit / CALIBRATION_ONE_IN && self.running.iter().any(is_baseline);
+                elapsed < self.limit / WAIT_ONE_IN && self.running.iter().any(is_baseline);
             if awaits_baseline || self.active().any(|run| !run.trial.is_search()) {
                 return None;
             }
             if attempt == 0 {
                 if let Some(trial) = self.opening(explorer, elapsed, admits) {
                     self.opening_time.get_or_insert(elapsed..elapsed);
-                    return Some((None, trial));
+                    return Some(trial);
                 }
                 (self.opening_time.iter_mut()).for_each(|time| time.end = elapsed);
             }
             let delay = self.opening_time.as_ref().map(|time| time.end - time.start);
             let elapsed = elapsed - delay.unwrap_or_default();
-            if attempt < FAILOVER_ATTEMPTS {
+            if attempt < FAILOVER_ATTEMPTS && !explorer.profile.timing.is_inherited {
                 let time_left = |one_in: u32| (self.limit / one_in).saturating_sub(elapsed);
                 // An attempt has two runs.
-                let share = time_left(CALIBRATION_ONE_IN) / if jobs > 1 { 1 } else { 2 };
+                let share = time_left(WAIT_ONE_IN) / if jobs > 1 { 1 } else { 2 };
                 let mut trials = explorer.fitting_failover_trials(attempt, share);
                 if attempt == 0 && trials.is_empty() {
                     trials = explorer.fitting_failover_trials(0, time_left(MEASUREMENT_ONE_IN));
@@ -261,8 +263,8 @@ impl Scheduler {
                 explorer.queue.add(Rank::Urgent, trials);
                 self.stage = Stage::Measuring(attempt + 1);
             } else {
-                if elapsed > self.limit / CALIBRATION_ONE_IN && explorer.report.runs.calibration > 1
-                {
+                let has_measured = attempt > 0 && !explorer.profile.timing.longest_outage.is_zero();
+                if elapsed > self.limit / WAIT_ONE_IN && has_measured {
                     explorer.advise_failover(
                         "measuring the failover time took more than a fifth of `--for`",
                     );
@@ -286,7 +288,7 @@ impl Scheduler {
             .saturating_add(left)
             .min(self.limit.saturating_mul(jobs.max(self.jobs) as u32));
         if let Some(trial) = self.opening(explorer, elapsed, admits) {
-            return Some((None, trial));
+            return Some(trial);
         }
         // These runs repeat an application's bug far more often than one that meets it by chance, and so minimize better.
         if self.outage_turns < STRATEGIES.len()
@@ -295,13 +297,9 @@ impl Scheduler {
             && explorer.profile.parties().is_some()
             && let Some(trial) = self.search(explorer, false, admits)
         {
-            return Some((None, trial));
+            return Some(trial);
         }
-        if let Some(trial) = self.calibration(explorer, admits) {
-            return Some((Some(Rank::Calibration), trial));
-        }
-        self.after_calibration(explorer, elapsed, admits)
-            .map(|trial| (None, trial))
+        self.queued_or_new(explorer, elapsed, admits)
     }
 
     /// The next run of the opening: a sweep of the due pairs of calls, or the first turn of an outage between roles.
@@ -339,15 +337,13 @@ impl Scheduler {
         Some(trial)
     }
 
-    /// Ranks the trials of the calibration by their cost.
+    /// Ranks the remaining trials of the calibration.
     fn begin_search(&mut self, explorer: &mut Explorer, jobs: usize) {
         explorer.finish_measurement();
         (self.stage, self.job_time) = (Stage::Searching, self.limit.saturating_mul(jobs as u32));
         self.jobs = jobs;
-        let mut allowance = self.unspent(explorer);
-        explorer
-            .queue
-            .add(Rank::Optional, explorer.longer_failover_trial());
+        (explorer.queue).add(Rank::Deferred, explorer.repeated_failover_trials());
+        (explorer.queue).add(Rank::Optional, explorer.longer_failover_trial());
         let mut unclaimed = explorer.unclaimed_trials();
         // Few descriptions claim error responses, but most applications meet them.
         let errors = unclaimed.extract_if(.., |trial| trial.purpose == Purpose::Alone(&RESPOND));
@@ -363,18 +359,12 @@ impl Scheduler {
         explorer.require(&trials);
         for trial in trials {
             let cost = explorer.expected_duration(&trial);
-            let is_essential = trial
-                .single_kind()
-                .is_some_and(|it| profile(it).is_essential);
             let is_cheap =
                 trial.candidate.servers == 1 && cost <= self.job_time / SINGLE_SERVER_ONE_IN;
             let rank = if explorer.tries_other_size(&trial) && is_cheap {
                 Rank::Deferred
             } else if explorer.tries_other_size(&trial) {
                 Rank::Optional
-            } else if is_essential && cost <= allowance {
-                allowance = allowance.saturating_sub(cost);
-                Rank::Calibration
             } else {
                 Rank::Postponed
             };
@@ -387,7 +377,7 @@ impl Scheduler {
         let running = self
             .running
             .iter()
-            .filter(|run| !run.trial.is_search() && run.trial.purpose != Purpose::Screening);
+            .filter(|run| explorer.strategy(&run.trial).is_none());
         let pending: Duration = running
             .map(|run| explorer.expected_duration(&run.trial))
             .sum();
@@ -395,29 +385,13 @@ impl Scheduler {
         (self.job_time / CALIBRATION_ONE_IN).saturating_sub(spent + pending)
     }
 
-    fn calibration(&mut self, explorer: &mut Explorer, admits: Admits) -> Option<Trial> {
-        loop {
-            let trial = pop_fitting(explorer, Rank::Calibration, admits)?;
-            if explorer.expected_duration(&trial) <= self.unspent(explorer) {
-                return Some(trial);
-            }
-            explorer.queue.add(Rank::Postponed, [trial]);
-        }
-    }
-
-    fn after_calibration(
+    /// The next of the trials that wait for their turn, or else a new run of the search.
+    fn queued_or_new(
         &mut self,
         explorer: &mut Explorer,
         elapsed: Duration,
         admits: Admits,
     ) -> Option<Trial> {
-        // An essential kind that fails alone would fail most runs of the search. Measuring the failover time has already tried most.
-        if explorer.profile.timing.is_given
-            && self.active().any(Running::calibrates_kind)
-            && elapsed < self.limit / CALIBRATION_ONE_IN
-        {
-            return self.affordable(explorer, admits);
-        }
         let late = explorer
             .queue
             .of(Rank::Late)
@@ -448,7 +422,7 @@ impl Scheduler {
             .or_else(|| self.search(explorer, is_near_end, &leaves_reserve));
         match trial {
             // The search has just ended, so the late trial is due.
-            None if late.is_some() => self.after_calibration(explorer, elapsed, admits),
+            None if late.is_some() => self.queued_or_new(explorer, elapsed, admits),
             // Time that the search cannot use is free.
             None => first(explorer, [Rank::Optional, Rank::Unclaimed]),
             trial => trial,
@@ -476,12 +450,11 @@ impl Scheduler {
             .filter(|it| it.trial.is_search())
             .for_each(|it| costs.add(&it.trial, &explorer.profile, mean));
         let ordinary = costs.fresh + costs.swept;
-        let waiting = self.running.iter().filter(|it| {
-            it.is_waiting || (it.calibrates_kind() && it.trial.single_kind() == Some(&POWER_OFF))
-        });
+        let waiting = self.running.iter().filter(|run| run.is_waiting);
         let limits = Limits {
             no_saturation: costs.saturated > SATURATION_SHARE * (ordinary + costs.saturated)
                 || self.active().any(|it| it.trial.candidate.is_saturating),
+            no_heavy_load: costs.heavy > HEAVY_SHARE * (ordinary + costs.failpoints),
             // A violated upgrade needs time for a comparison.
             no_upgrade: is_near_end,
 
@@ -536,17 +509,14 @@ impl Scheduler {
     }
 }
 
-impl Running {
-    fn calibrates_kind(&self) -> bool {
-        self.rank == Some(Rank::Calibration) && self.trial.single_kind().is_some()
-    }
-}
-
 impl Costs {
     fn add(&mut self, trial: &Trial, profile: &Profile, cost: f64) {
         self.runs += 1;
         if Some(trial.candidate.servers) == profile.smallest_size() {
             self.smallest += cost;
+        }
+        if trial.candidate.volume == Volume::Heavy {
+            self.heavy += cost;
         }
         match trial.candidate.aims().next() {
             _ if trial.candidate.is_saturating => self.saturated += cost,

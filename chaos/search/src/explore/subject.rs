@@ -238,6 +238,9 @@ impl Subject {
         let mut plan = self.base.clone();
         plan.cluster.servers = candidate.servers;
         plan.cluster.members = candidate.members;
+        let has_shortcuts =
+            || serde_json::to_string(&plan.system).is_ok_and(|text| text.contains("{shortcuts}"));
+        plan.cluster.takes_shortcuts |= candidate.takes_shortcuts && has_shortcuts();
         plan.faults.retain(|_| candidate.has_own_faults);
         plan.faults
             .extend(candidate.faults.iter().map(PlannedFault::to_fault));

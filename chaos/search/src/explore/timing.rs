@@ -2,6 +2,20 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
+use super::Explorer;
+
+/// The times that a search which continues this one starts with. It measures them again, but does not wait for that.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct SavedTimes {
+    /// The checksum of the system, the cluster size and the mode in which they were measured.
+    pub setup: u32,
+    pub after_crash: Option<Duration>,
+    pub after_partition: Option<Duration>,
+    pub restart: Duration,
+}
+
 /// The measured speed of the system.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Timing {
@@ -19,6 +33,8 @@ pub(super) struct Timing {
     pub own_settle: Duration,
     /// Whether the user gave the failover time.
     pub is_given: bool,
+    /// Whether the times are those of an earlier search.
+    pub is_inherited: bool,
     pub is_single_server: bool,
     /// The longest outage with which the failover time was measured.
     pub longest_outage: Duration,
@@ -96,5 +112,31 @@ impl Timing {
         let limit = limit.max(self.start_limit);
         let seconds = limit.max(self.overhead * 4).as_secs().next_multiple_of(15);
         Duration::from_secs(seconds.max(self.own_settle.as_secs_f64().ceil() as u64))
+    }
+}
+
+impl Explorer {
+    /// The present times as the ledger holds them.
+    pub(super) fn saved_times(&self) -> SavedTimes {
+        let (subject, timing) = (&self.profile.subject, self.profile.timing);
+        let setup =
+            serde_json::to_vec(&(&subject.base.system, subject.sizes[0], subject.is_simulated));
+        SavedTimes {
+            setup: crc32c::crc32c(&setup.expect("a system is JSON")),
+            after_crash: timing.after_crash,
+            after_partition: timing.after_partition,
+            restart: timing.restart,
+        }
+    }
+
+    /// Takes over the ledger's times, unless the user gave one or the system has changed.
+    pub(super) fn inherit_times(&mut self) {
+        let setup = self.saved_times().setup;
+        let (saved, timing) = (self.corpus.ledger.times.take(), &mut self.profile.timing);
+        if let Some(saved) = saved.filter(|saved| saved.setup == setup && !timing.is_given) {
+            (timing.after_crash, timing.after_partition) =
+                (saved.after_crash, saved.after_partition);
+            (timing.restart, timing.is_inherited) = (saved.restart, true);
+        }
     }
 }

@@ -147,6 +147,14 @@ impl When {
 }
 
 impl PlannedFault {
+    /// The most times that it is injected.
+    pub fn firings(&self) -> u32 {
+        match self.start {
+            Start::At(_) => 1,
+            Start::Every(.., times) | Start::When(_, times) => times,
+        }
+    }
+
     pub fn scale(&mut self, factor: f64) {
         self.lasts *= factor;
         match &mut self.start {

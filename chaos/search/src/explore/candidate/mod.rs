@@ -59,6 +59,7 @@ pub(super) struct Candidate {
     /// Whether the disks are breakable even if no fault needs that, so that file operations are observed.
     pub is_breakable: bool,
     pub is_saturating: bool,
+    pub takes_shortcuts: bool,
 }
 
 /// A last light load, with the expectation that acknowledgements resume.

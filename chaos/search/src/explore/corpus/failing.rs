@@ -40,7 +40,7 @@ pub(in crate::explore) struct FailingPlan {
 }
 
 impl Explorer {
-    /// Continues an earlier search, from its ledger or those of its shards. They decide only the order of this one's runs.
+    /// Continues an earlier search, from its ledger or those of its shards. They decide only the order and the pace of this one's runs.
     pub fn inherit(&mut self, mut ledgers: Vec<Ledger>) {
         let is_foreign = |ledger: &mut Ledger| ledger.system != self.report.system;
         let foreign = ledgers.extract_if(.., is_foreign).last();
@@ -61,6 +61,7 @@ impl Explorer {
             owner.saturating_sub(1) % shards == shard - 1
         });
         self.corpus.ledger = ledger;
+        self.inherit_times();
     }
 
     /// The repetitions of the inherited plans. Their limits depend on the calibration.

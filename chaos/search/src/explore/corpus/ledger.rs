@@ -1,6 +1,6 @@
 //! The ledger: the events that runs have shown, and what became of each *pair* of an event and a fault kind.
 //!
-//! It only decides the order of a search, so a later search can inherit it without taking over any evidence.
+//! It only decides the order and the pace of a search, so a later search can inherit it without taking over any evidence.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +14,7 @@ use crate::explore::disruption::Disruption;
 use crate::explore::kinds::is_destructive;
 use crate::explore::summary::pairs::PairCounts;
 use crate::explore::summary::{Exploration, KindStatus};
+use crate::explore::timing::SavedTimes;
 use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::fault::step::STEP;
 use paxosctl_engine::fault::{FaultKind, SearchProfile};
@@ -43,6 +44,7 @@ pub struct Ledger {
     pub(in crate::explore) events: BTreeMap<Event, Entry>,
     /// By the signature of their finding.
     pub(in crate::explore) failing: BTreeMap<String, FailingPlan>,
+    pub(in crate::explore) times: Option<SavedTimes>,
     #[serde(skip)]
     inherited_runs: u64,
 }
@@ -275,6 +277,7 @@ impl Ledger {
         (self.runs, self.turn) = (self.runs.max(other.runs), self.turn.max(other.turn));
         self.gained += other.gained;
         self.failing.extend(other.failing);
+        self.times = self.times.or(other.times);
         for (kind, counts) in other.sweeps {
             let own = self.sweeps.entry(kind).or_default();
             *own = [own[0].max(counts[0]), own[1].max(counts[1])];

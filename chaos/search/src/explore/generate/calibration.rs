@@ -4,11 +4,11 @@
 //! |---|---|---|
 //! | 1 | one without faults | the CPU, memory and disk space of a run. If the system does not start, the exit code is 3 |
 //! | 2 | the leader is killed in one, and partitioned in another; without a leader probe, each server in turn | the restart time, and the failover time: until a new leader is reported or a later write is acknowledged, in a sharded system on every key. Without a failover, a fixed range stands in, and a longer outage is tried during the search |
-//! | 3 | each other workload without faults | a workload that fails or is inconclusive is left out, with a note. If hardly a write was acknowledged, it first gets a longer run |
+//! | 3 | each other workload without faults, if its screening fails | a workload that fails or is inconclusive is left out, with a note. If hardly a write was acknowledged, it first gets a longer run |
 //! | | the modes of a workload: `cas`, deletes, removals, progress notifications, and Kafka's transactions and consumer groups | a mode whose operation never succeeds is left out, and the report says so |
 //! | | 5 and 4 servers without faults, if the system has 3 and its description neither fixes their number nor names one of them | a size that passes gets some of the runs. A violation here makes the search inconclusive: search that size with `--servers`, or rule it out with `count` |
 //! | | 2 servers and 1, likewise | a size that does not start or serve is only a note, because many descriptions presume three replicas |
-//! | | each claimed fault kind alone | a claimed kind that causes a violation is a finding. If it does so three times in a row, it is left out so that it does not hide other bugs |
+//! | | each claimed fault kind alone, likewise | a claimed kind that causes a violation is a finding. If it does so three times in a row, it is left out so that it does not hide other bugs |
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use rand::RngExt;
 
 use super::TrialLayout;
 use super::schedule::Schedule;
-use super::traffic::Traffic;
+use super::traffic::{Traffic, Volume};
 use crate::explore::Explorer;
 use crate::explore::kinds::{is_destructive, profile};
 use crate::explore::modes::Mode;
@@ -96,6 +96,25 @@ impl Explorer {
                 "{problem}; give the failover time with --failover, or allow more time with --for"
             ));
         }
+    }
+
+    /// The runs that measure inherited times again, with the outage that the earlier search needed.
+    pub(in crate::explore) fn repeated_failover_trials(&self) -> Vec<Trial> {
+        let timing = self.profile.timing;
+        let known = timing
+            .after_crash
+            .max(timing.after_partition)
+            .unwrap_or_default();
+        let outage = OUTAGES
+            .into_iter()
+            .find(|outage| *outage > known.as_secs_f64());
+        let kinds = self
+            .failover_kinds()
+            .into_iter()
+            .filter(|_| timing.is_inherited);
+        kinds
+            .filter_map(|kind| Some(self.failover_trial(kind, "1", outage?)))
+            .collect()
     }
 
     /// One more measurement, if the outages so far were too short. The search does not wait for it.
@@ -309,7 +328,13 @@ impl Explorer {
         let layout = TrialLayout {
             workload,
             mode,
-            traffic: Traffic::CALIBRATION,
+            traffic: Traffic {
+                volume: match purpose {
+                    Purpose::Failover(_) => Volume::Light,
+                    _ => Volume::Moderate,
+                },
+                is_patient: false,
+            },
             length,
             own_faults: false,
             seed: schedule.rng.random(),

@@ -33,8 +33,8 @@ use paxosctl_engine::workload::{Model, ModelExt, Readback};
 /// Bounds on the seconds of a run's faults, under an ordinary and under a saturating load.
 pub(super) const LENGTH: (f64, f64) = (3.0, 90.0);
 pub(super) const SATURATED_LENGTH: (f64, f64) = (10.0, 30.0);
-/// The faults last at least this many times as long as the cluster's start, which tests nothing.
-const OVERHEAD_FACTOR: f64 = 1.5;
+/// A run is not lengthened beyond this share of the search to repay its start.
+const MAX_SEARCH_SHARE: f64 = 0.04;
 /// Paces of traffic after the last heal and a restart, in which damage becomes visible.
 pub(in crate::explore) const TAIL: f64 = 2.0;
 /// The share of the runs at the slow pace, if there is one, and of the simulated runs with stalled threads.
@@ -52,6 +52,7 @@ const SLOW_RECOVERY_WEIGHTS: [u32; 2] = [4, 30];
 #[derive(Debug, Clone, Default)]
 pub(in crate::explore) struct Limits {
     pub no_saturation: bool,
+    pub no_heavy_load: bool,
     pub no_upgrade: bool,
 
     /// Fault kinds that probably cause a known violation.
@@ -122,8 +123,17 @@ impl Generator<'_> {
                 .scaled(schedule.between(SATURATED_LENGTH.0, SATURATED_LENGTH.1))
                 .max(4.0 * schedule.pace),
             false => {
-                (faults.strategy.paces(schedule.pace) * schedule.between(0.8, 1.3) * schedule.pace)
-                    .max(profile.timing.overhead.as_secs_f64() * OVERHEAD_FACTOR)
+                let fixed = profile.timing.overhead.as_secs_f64()
+                    + (schedule.restart + TAIL) * schedule.pace;
+                let limit = profile
+                    .timing
+                    .limit
+                    .map_or(LENGTH.1, |limit| limit.as_secs_f64() * MAX_SEARCH_SHARE);
+                let worthwhile = (fixed * faults.strategy.length_factor())
+                    .min(limit)
+                    .max(profile.timing.overhead.as_secs_f64());
+                (faults.strategy.paces(schedule.pace) * schedule.pace).max(worthwhile)
+                    * schedule.between(0.8, 1.3)
             }
         };
         schedule.end = seconds.clamp(LENGTH.0, LENGTH.1) / schedule.pace;
@@ -240,7 +250,13 @@ impl Generator<'_> {
             (Volume::Sparse, 4),
             (Volume::Light, 13),
             (Volume::Moderate, 3),
-            (Volume::Heavy, 2),
+            (
+                Volume::Heavy,
+                weight_if(
+                    !self.limits.no_heavy_load || self.request.volume.is_some(),
+                    2,
+                ),
+            ),
             (Volume::Saturating, weight_if(may_saturate, 4)),
         ];
         let volume = draw.pick("volume", self.request.volume, &volumes)?;

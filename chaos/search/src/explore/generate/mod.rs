@@ -27,6 +27,8 @@ mod upgrade;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use rand::RngExt;
+
 use super::candidate::Candidate;
 use super::candidate::load::Operations;
 use super::modes::Mode;
@@ -39,6 +41,8 @@ use traffic::{Traffic, Volume};
 
 /// Bound on the paces that overlapping faults wait for a restart.
 const MAX_RESTART: f64 = 4.0;
+/// The share of the runs that take the shortcuts of their description. The others test the work that these skip.
+const SHORTCUT_SHARE: f64 = 0.9;
 
 /// Everything of a trial but its faults.
 #[derive(Debug, Clone, Copy)]
@@ -112,7 +116,7 @@ impl Profile {
         let mut rng = self.rng(&format!("{name} traffic"));
         let operations = self.operations(workload, mode);
         let is_saturating = layout.traffic.volume == Volume::Saturating;
-        let candidate = Candidate {
+        let mut candidate = Candidate {
             workload,
             mode,
             servers,
@@ -141,6 +145,11 @@ impl Profile {
             settle: self.timing.settle() * if is_saturating { 2 } else { 1 },
             ..Candidate::default()
         };
+        // The rate of writes is the resolution of a measured failover time.
+        if !matches!(purpose, Purpose::Failover(_)) {
+            candidate.budget_traffic(layout.traffic.is_patient);
+        }
+        candidate.takes_shortcuts = rng.random_bool(SHORTCUT_SHARE);
         Trial::new(name, purpose, candidate)
     }
 

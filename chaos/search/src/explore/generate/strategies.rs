@@ -75,6 +75,17 @@ impl Strategy {
         }
     }
 
+    /// Its faults last at least this many times as long as the start and the tail of their run, which test little.
+    pub(super) fn length_factor(self) -> f64 {
+        match self {
+            // More time would give these no more faults.
+            Strategy::Quiet | Strategy::Outage | Strategy::Destructive => 0.0,
+            // Its faults go on for twice that time.
+            Strategy::Sequential => 1.75,
+            _ => 3.5,
+        }
+    }
+
     /// The paces that its faults need, at a pace of this many seconds.
     pub(super) fn paces(self, pace: f64) -> f64 {
         match self {

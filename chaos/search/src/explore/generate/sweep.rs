@@ -205,7 +205,7 @@ impl Explorer {
             _ => (sweep.schedule).pick(&[
                 (Volume::Light, light),
                 (Volume::Moderate, 6),
-                (Volume::Heavy, 1),
+                (Volume::Heavy, u32::from(!limits.no_heavy_load)),
             ]),
         };
         // The request path depends on the workload.

@@ -8,11 +8,14 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
+use crate::explore::candidate::Candidate;
+use crate::explore::candidate::fault::PlannedFault;
 use crate::explore::candidate::load::{Keys, Load, Operations};
 use crate::explore::modes::Mode;
 use crate::explore::profile::Profile;
 use crate::explore::subject::is_sharded;
 use paxosctl_engine::fault::search::log_uniform;
+use paxosctl_engine::fault::stall::STALL;
 use paxosctl_engine::system::{Claim, Description, ProtocolSpec};
 use paxosctl_engine::workload::{Model, ModelExt, OpKind, Readback, SessionState};
 
@@ -20,6 +23,8 @@ use paxosctl_engine::workload::{Model, ModelExt, OpKind, Readback, SessionState}
 pub(in crate::explore) const MAX_WRITES: f64 = 3000.0;
 /// The slow load has sessions left if requests block for less than this.
 const BLOCKED_SECONDS: f64 = 2.0;
+/// A load that is cut to its budget keeps this many operations in each pace.
+const MIN_PER_PACE: f64 = 3.0;
 
 /// An execution of a command starts processes, and counts as this many requests of a client.
 const COMMAND_COST: f64 = 6.0;
@@ -48,11 +53,51 @@ pub(in crate::explore) struct Traffic {
     pub is_patient: bool,
 }
 
-impl Traffic {
-    pub const CALIBRATION: Traffic = Traffic {
-        volume: Volume::Moderate,
-        is_patient: false,
-    };
+impl Volume {
+    /// The operations that a run affords for each fault; `None` if its purpose is the volume itself.
+    fn operations_per_fault(self) -> Option<f64> {
+        match self {
+            Volume::Sparse => Some(12.0),
+            Volume::Light => Some(24.0),
+            Volume::Moderate => Some(60.0),
+            Volume::Heavy | Volume::Saturating => None,
+        }
+    }
+}
+
+impl Candidate {
+    /// Lowers the rates to what the faults need. A request costs about a twentieth of a restart, and most find nothing.
+    ///
+    /// Sessions that the lower rates leave idle go too, and so does the slow load once the main load is as slow.
+    pub(super) fn budget_traffic(&mut self, is_patient: bool) {
+        let faults = self
+            .faults
+            .iter()
+            .filter(|fault| fault.aim.is_some() || *fault.spec.kind != STALL);
+        let firings: u32 = faults.map(PlannedFault::firings).sum();
+        let Some(each) = self.volume.operations_per_fault().filter(|_| firings > 0) else {
+            return;
+        };
+        let rate = |loads: &[Load]| loads.iter().map(|load| load.rate).sum::<f64>();
+        let budget = each * f64::from(firings) / self.length.as_secs_f64();
+        if self.workload.spec().runs_commands || budget >= rate(&self.loads) {
+            return;
+        }
+        let main = &self.loads[0];
+        if !is_patient
+            && main.rate * budget / rate(&self.loads) * BLOCKED_SECONDS <= f64::from(main.clients)
+        {
+            self.loads.truncate(2);
+        }
+        let share = (budget / rate(&self.loads)).min(1.0);
+        // Each fault must follow a write that the one before it has not seen.
+        let least = (MIN_PER_PACE / self.pace).max(2.0);
+        for load in &mut self.loads {
+            load.rate = (load.rate * share).max(least.min(load.rate)).round();
+            let busy = (load.rate * BLOCKED_SECONDS * 1.5 / f64::from(self.servers)).ceil();
+            load.clients = load.clients.min((busy as u16).max(2) * self.servers);
+        }
+    }
 }
 
 /// The unconditional write of a workload that also has plain reads.

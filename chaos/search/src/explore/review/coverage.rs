@@ -24,6 +24,18 @@ use paxosctl_engine::saved::result::{
 };
 
 impl Explorer {
+    /// The strategy under which a run counts for the search; `None` if it only calibrates. Any run with claimed faults counts.
+    pub(in crate::explore) fn strategy(&self, trial: &Trial) -> Option<&'static str> {
+        let counts = self.is_claimed(trial) && !self.screenings.count_as_calibration;
+        match trial.purpose {
+            Purpose::Search(strategy) => Some(strategy),
+            Purpose::Screening | Purpose::Failover(_) | Purpose::Alone(_) => {
+                counts.then_some(SCREENING)
+            }
+            Purpose::Baseline | Purpose::Variant | Purpose::Comparison(..) => None,
+        }
+    }
+
     /// Adds a run to the coverage. Returns whether a check of its data had enough to examine.
     pub(in crate::explore) fn count(
         &mut self,
@@ -32,7 +44,7 @@ impl Explorer {
         result: &RunResult,
         took: Duration,
     ) -> bool {
-        let is_claimed = self.is_claimed(trial);
+        let (is_claimed, strategy) = (self.is_claimed(trial), self.strategy(trial));
         let interrupted = self.count_actions(plan, result);
         if is_claimed {
             let min_hold = Duration::from_secs_f64(self.profile.timing.pace().0);
@@ -101,14 +113,10 @@ impl Explorer {
         has_evidence &= has_traffic(trial, result);
         report.acknowledged += result.traffic.acked;
         report.reads += result.traffic.reads;
-        let strategy = match trial.purpose {
-            Purpose::Search(strategy) => strategy,
-            Purpose::Screening if !self.screenings.count_as_calibration => SCREENING,
-            _ => {
-                report.runs.calibration += 1;
-                report.reach.calibration_us += micros(took);
-                return has_evidence;
-            }
+        let Some(strategy) = strategy else {
+            report.runs.calibration += 1;
+            report.reach.calibration_us += micros(took);
+            return has_evidence;
         };
         report.reach.search_us += micros(took);
         if trial.candidate.is_saturating {

@@ -217,7 +217,9 @@ impl Explorer {
         };
         let (fastest, timing) = (Duration::from_micros(fastest_us), &mut self.profile.timing);
         if trial.measures_failover() || self.report.restart_us.is_none() {
-            timing.restart = timing.restart.max(fastest);
+            // The first measurement replaces an inherited time.
+            let earlier = Duration::from_micros(self.report.restart_us.unwrap_or(0));
+            timing.restart = earlier.max(fastest);
             self.report.restart_us = Some(micros(timing.restart));
         }
         if self.is_claimed(trial) && result.violated().next().is_none() {
@@ -248,6 +250,7 @@ impl Explorer {
             }
             _ => self.profile.timing.after_crash = time,
         }
+        self.corpus.ledger.times = Some(self.saved_times());
         if self.report.pace_us[0] > 0 {
             self.finish_measurement();
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::claims::{as_planned, learn_from};
+use super::scheduler::explore_with;
 use super::sweeps::{explorer, pairs, surveyed, sweep};
 use super::*;
 use crate::explore::Ledger;
@@ -240,4 +241,35 @@ fn a_file_pattern_that_no_plan_can_have_is_neither_inherited_nor_learned() {
     explorer.learn(&explorer.baseline(), vocabulary);
     let events = explorer.ledger().events.keys().map(ToString::to_string);
     assert_eq!(Vec::from_iter(events), ["syncs `wal`"]);
+}
+
+#[test]
+fn a_search_of_the_same_system_does_not_wait_for_the_failover_time_but_measures_it_again() {
+    let search = |keys: &str, ledgers: Vec<Ledger>, failover: u64| {
+        let mut explorer = Explorer::new(described(3, keys), 1, None);
+        explorer.inherit(ledgers);
+        let started = explore_with(&mut explorer, [failover, 60], 4, holds, |_, _, _| {
+            Vocabulary::default()
+        });
+        let is_measurement = |(_, trial): &&(Duration, Trial)| trial.measures_failover();
+        let measured = started
+            .iter()
+            .find(is_measurement)
+            .expect("a measurement")
+            .0;
+        let screened = started
+            .iter()
+            .find(|(_, trial)| trial.purpose == Purpose::Screening);
+        let has_waited = screened.expect("a screening").0 > measured;
+        (
+            saved(&mut explorer),
+            has_waited,
+            explorer.report.failover_us,
+        )
+    };
+    let (ledger, has_waited, _) = search(CLAIM, Vec::new(), 1);
+    assert!(has_waited);
+    let (_, has_waited, failover_us) = search(CLAIM, vec![ledger.clone()], 2);
+    assert_eq!((has_waited, failover_us), (false, Some(2_000_000)));
+    assert!(search("survives: [process, partition]", vec![ledger], 1).1);
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::explore::candidate::fault::{PlannedFault, Start};
+use crate::explore::generate::traffic::Volume;
 use crate::explore::review::reached;
 use paxosctl_engine::fault::{FaultEffect, NodeSelector};
 use paxosctl_engine::saved::history::micros;
@@ -295,4 +296,41 @@ fn the_first_runs_of_the_search_try_every_safe_action() {
         BTreeSet::from_iter(first.flat_map(|it| it.1.candidate.actions())),
         ["defrag", "remove", "resign"].into()
     );
+}
+
+#[test]
+fn only_heavy_runs_have_many_operations_for_each_fault() {
+    let mut explorer = calibrated(built_in("etcd"), 1);
+    explorer.profile.timing.after_crash = Some(Duration::from_secs(2));
+    // The operations and the faults of the other runs, and of the heavy ones.
+    let mut sums = [(0.0, 0); 2];
+    for candidate in (1..80).filter_map(|number| Some(explorer.ordinary(number)?.candidate)) {
+        let rate: f64 = candidate.loads.iter().map(|load| load.rate).sum();
+        let sum = &mut sums[usize::from(candidate.volume == Volume::Heavy)];
+        sum.0 += rate * candidate.length.as_secs_f64();
+        sum.1 += candidate
+            .faults
+            .iter()
+            .map(PlannedFault::firings)
+            .sum::<u32>();
+        assert!(
+            candidate.loads[0].rate * candidate.pace >= 1.0,
+            "{candidate:?}"
+        );
+    }
+    let [usual, heavy] = sums.map(|(operations, faults)| operations / f64::from(faults));
+    assert!(usual < 50.0 && heavy > 200.0, "{usual} {heavy}");
+}
+
+#[test]
+fn most_runs_take_the_shortcuts_of_a_description_that_has_any() {
+    let taken = |system| {
+        let plans = search_plans(&calibrated(built_in(system), 1), 40);
+        plans
+            .iter()
+            .filter(|plan| plan.cluster.takes_shortcuts)
+            .count()
+    };
+    assert!((30..40).contains(&taken("postgres")));
+    assert_eq!(taken("etcd"), 0);
 }

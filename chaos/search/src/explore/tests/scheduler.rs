@@ -449,10 +449,13 @@ fn an_obligation_has_one_run_at_a_time_and_a_few_in_all() {
 fn a_waiting_run_holds_up_nothing_but_its_fault_kind() {
     let mut explorer = calibrated(described(3, "survives: [kill, pause]"), 1);
     let mut scheduler = after_baseline(&mut explorer, 20);
-    let calibration = Vec::from_iter(std::iter::from_fn(|| {
-        next(&mut scheduler, &mut explorer, 8)
-    }));
-    assert!(!calibration.iter().any(Trial::is_search));
+    let screening = next(&mut scheduler, &mut explorer, 8).expect("a trial");
+    explorer.reject_screening(&screening);
+    while next(&mut scheduler, &mut explorer, 8)
+        .expect("a trial")
+        .name
+        != "only-kill"
+    {}
     scheduler.note_waiting(&alone(&explorer, "kill"));
     let search = Vec::from_iter(
         std::iter::from_fn(|| next(&mut scheduler, &mut explorer, 8)).filter(Trial::is_search),

@@ -107,7 +107,7 @@ fn an_upgrade_after_which_writes_stop_is_repeated_until_its_limit() {
     let (report, _) = explore(
         described(3, "survives: [kill], previous: old"),
         [1, 3],
-        4,
+        8,
         |plan| {
             let mut result = holds(plan);
             match (
@@ -126,7 +126,9 @@ fn an_upgrade_after_which_writes_stop_is_repeated_until_its_limit() {
     );
     assert_eq!(
         (report.verdict(), report.evidence.upgrades),
-        (Verdict::Violated, Some(0))
+        (Verdict::Violated, Some(0)),
+        "{:?}",
+        report.reasons()
     );
 }
 
